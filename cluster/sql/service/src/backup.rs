@@ -19,9 +19,9 @@ use rainstorm_jobs::record::{DesiredState, JobRecord, JobRecords};
 use rainstorm_jobs::{JobState, location};
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Relation};
-use rainstorm_planner::prepared::literal_variables;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::session::Session;
+use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::user::USER;
 use rainstorm_proto::client::ExecuteRequest;
 
@@ -29,6 +29,7 @@ use crate::events::Stop;
 use crate::inference::FileInference;
 use crate::planning::{VIEW_VARIABLE, script_of};
 use crate::planning_threads;
+use crate::script::views::job_of;
 use crate::session::catalog::SharedCatalog;
 
 type Options = BTreeMap<String, String>;
@@ -180,14 +181,7 @@ impl Outside {
             }
         }
         for (view, record) in catalog.materialized_views().filter(|(_, it)| !it.is_suspended) {
-            let (definitions, text) = record.job(view, catalog, &BTreeMap::new());
-            let request = ExecuteRequest {
-                variables: literal_variables(&text).into_iter().collect(),
-                text,
-                settings: record.settings.clone().into_iter().collect(),
-                base_directory: "/".to_owned(),
-                ..ExecuteRequest::default()
-            };
+            let (definitions, request) = job_of(view, &record, catalog, &BTreeMap::new(), true);
             let steps = self.plan(&request, &definitions, &InferredTables::default()).await;
             let effects = self.effects(steps);
             self.views.extend(effects.map(|effects| (view.name.clone(), effects)));
@@ -232,6 +226,10 @@ impl Outside {
             for (key, value) in BTreeMap::from_iter(&request.settings) {
                 // A setting that this release no longer knows is ignored.
                 let _ = session.settings.set(key, value);
+            }
+            if request.variables.contains_key(VIEW_VARIABLE) {
+                session.settings.mark_as_view();
+                session.settings.use_timeline(TimelineUse::Reads);
             }
             let inference = FileInference::new(self.context.storage.clone(), inferred.clone());
             let (planner, script) = (self.planner.clone(), script_of(request));

@@ -13,6 +13,7 @@ use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_master::registry::scale::{Scalable, Scale, widths};
+use tokio::sync::watch;
 
 use crate::events::Stop;
 
@@ -31,11 +32,15 @@ pub(crate) struct Rescaler {
     clock: ClockRef,
     workers: Workers,
     jobs: Arc<Jobs>,
+    /// The number of slots, at least 1. One task polls it for all jobs.
+    slots: watch::Receiver<usize>,
 }
 
 impl Rescaler {
     pub(crate) fn new(clock: &ClockRef, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
-        Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs) }
+        let (sender, slots) = watch::channel(workers.total_slots().max(1));
+        tokio::spawn(poll_slots(Arc::clone(clock), workers.clone(), sender));
+        Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs), slots }
     }
 
     /// Rescales the running jobs with this name. Returns the message for the client once they run
@@ -88,18 +93,24 @@ impl Rescaler {
     }
 
     /// Adapts a job to the number of slots until it ends, up to the requested parallelism.
-    pub(crate) async fn adapt(self, job: Weak<Job>) {
-        let clock = &self.clock;
+    pub(crate) async fn adapt(mut self, job: Weak<Job>) {
+        let clock = Arc::clone(&self.clock);
         let (mut seen, mut due) = (0, clock.instant());
         loop {
             clock.sleep(POLL_INTERVAL).await;
             let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
             let Some(Scalable { scale, .. }) = job.scalable() else { return };
-            let (now, slots) = (clock.instant(), self.workers.total_slots().max(1));
+            let (now, slots) = (clock.instant(), *self.slots.borrow_and_update());
             if std::mem::replace(&mut seen, slots) != slots {
                 due = due.max(now + STABILIZATION_TIME);
             }
-            if slots == scale.slots || now < due || job.state() != JobState::Running {
+            if slots == scale.slots {
+                tokio::select! {
+                    _ = self.slots.changed() => continue,
+                    _ = job.ended() => return,
+                }
+            }
+            if now < due || job.state() != JobState::Running {
                 continue;
             }
             due = now + COOLDOWN;
@@ -111,5 +122,14 @@ impl Rescaler {
                 tracing::warn!(job_id = %job.id, error = failed.message, "cannot rescale the job");
             }
         }
+    }
+}
+
+/// Publishes the number of slots for as long as a rescaler exists.
+async fn poll_slots(clock: ClockRef, workers: Workers, slots: watch::Sender<usize>) {
+    while !slots.is_closed() {
+        let now = workers.total_slots().max(1);
+        slots.send_if_modified(|known| std::mem::replace(known, now) != now);
+        clock.sleep(POLL_INTERVAL).await;
     }
 }

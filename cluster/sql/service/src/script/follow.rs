@@ -30,6 +30,9 @@ impl ScriptRun {
         mut results: mpsc::Receiver<Bytes>,
         events: &Events,
     ) -> Result<(JobState, Option<Failure>), Stop> {
+        if self.is_view {
+            return Ok(self.follow_view(job).await);
+        }
         let (mut rows_end, mut suspected_intervals) = (false, 0);
         let (mut notices, mut was_waiting) = (Notices::default(), false);
         let mut next_progress = self.scripts.node.clock.instant();
@@ -81,6 +84,27 @@ impl ScriptRun {
             {
                 warning_due = None;
                 send(events, Event::Warning(self.no_workers(plan))).await?;
+            }
+        }
+    }
+
+    /// Collects the warnings of a view's job until it has ended. An idle view costs nothing, because
+    /// no client waits for its progress.
+    async fn follow_view(&self, job: &Job) -> (JobState, Option<Failure>) {
+        let (clock, mut changes, mut due) = (&self.scripts.node.clock, job.changes(), None);
+        loop {
+            let (state, now) = (job.state(), clock.instant());
+            job.take_input_warnings(
+                state == JobState::Finished || due.is_some_and(|due| due <= now),
+            );
+            if state.is_end() {
+                return job.ended().await;
+            }
+            let patience = PROGRESS_INTERVAL * SUSPICION_INTERVALS;
+            due = job.suspects_input().then(|| due.unwrap_or(now + patience));
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = clock.sleep_until(due.unwrap_or(now)), if due.is_some() => {}
             }
         }
     }

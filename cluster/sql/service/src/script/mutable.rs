@@ -177,7 +177,8 @@ impl ScriptRun {
                 snapshot.catalog.exact_table(&step.name).and_then(|it| it.materialization());
             let pending = record.filter(|it| it.id == step.id && it.served < Some(build));
             let Some(record) = pending else { return Ok(()) };
-            if !scripts.is_out_of_service(&step.name, &snapshot.catalog) {
+            if !scripts.is_out_of_service(&step.name, &snapshot.catalog, self.reader().floor.get())
+            {
                 deadline = clock.instant() + RECOVERY_TIMEOUT;
             } else if record.is_suspended || clock.instant() >= deadline {
                 let warning = format!(

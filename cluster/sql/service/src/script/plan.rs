@@ -59,7 +59,7 @@ impl Scripts {
                     tracing::debug!(%error, "the catalog keeps its format for now");
                 }
                 // An embedded cluster resumes no jobs by itself, but its sessions need current views.
-                planned.shared_catalog().inspect(|snapshot| self.reconcile_views(snapshot));
+                planned.shared_catalog().inspect(|_| self.reconcile_views());
                 return Ok(planned);
             }
         }

@@ -14,7 +14,7 @@ use rainstorm_engine::connector::http::LogEnds;
 use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::catalog::Catalog;
+use rainstorm_planner::catalog::{Catalog, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp};
@@ -69,26 +69,32 @@ impl Scripts {
         let mut moment = loop {
             let timeout = deadline.since(clock.instant());
             let moment = if in_files {
-                Box::pin(timeline.read_files(&served, floor, timeout)).await?
+                Box::pin(timeline.read_files(&served, floor, timeout)).await
             } else {
-                timeline.read(&served, floor, timeout).await?
+                timeline.read(&served, floor, timeout).await
             };
-            if moment.behind.is_empty() || clock.instant() >= deadline {
-                break moment;
+            if !served.iter().any(|relation| relation.url().contains("/view-")) {
+                break moment?;
             }
+            // A build leaves the timeline as soon as it is replaced, perhaps before it was read.
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let rebuilt: Vec<_> = served.iter().map(|view| as_served(view, catalog)).collect();
+            if rebuilt != served {
+                served = rebuilt;
+                continue;
+            }
+            let moment = moment?;
             let is_stuck = |view: &Arc<Definition>| {
                 moment.behind.iter().any(|behind| behind.url == view.url())
-                    && self.is_out_of_service(&view.name, catalog)
+                    && self.is_out_of_service(&view.name, catalog, floor)
             };
-            if rebuilt == served && served.iter().any(is_stuck) {
+            if moment.behind.is_empty()
+                || clock.instant() >= deadline
+                || served.iter().any(is_stuck)
+            {
                 break moment;
             }
-            if rebuilt == served {
-                clock.sleep(REBUILD_INTERVAL).await;
-            }
-            served = rebuilt;
+            clock.sleep(REBUILD_INTERVAL).await;
         };
         let warning = disagreement(&served, &moment.behind, settings.timeout);
         if let Some(warning) = warning.as_ref().filter(|_| settings.fails_if_behind) {
@@ -212,15 +218,13 @@ impl ScriptRun {
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let tables =
             |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
-        let scans: Vec<_> = sources.flat_map(tables).collect();
+        let is_ticked = |scan: &SourceSpec| {
+            let mark = ManagedScan::of(&scan.options).ok().flatten();
+            mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
+        };
+        let scans: Vec<_> = sources.flat_map(tables).filter(|scan| !is_ticked(scan)).collect();
         let timeline = self.scripts.runner.timeline();
         let followed = scans.iter().filter(|scan| scan.options.contains_key(MONITOR_INTERVAL));
-        let followed = followed.filter(|scan| {
-            !ManagedScan::of(&scan.options)
-                .ok()
-                .flatten()
-                .is_some_and(|it| matches!(it.reads, Reads::Ticks(_)))
-        });
         let tokens =
             followed.filter_map(directory_of).map(|url| timeline.follow_files(url)).collect();
         if is_restored {
@@ -288,7 +292,7 @@ impl Scripts {
             if self.read(timeline, &[view], &reader, false).await?.warning.is_none() {
                 return Ok(None);
             }
-            if self.is_out_of_service(name, catalog) {
+            if self.is_out_of_service(name, catalog, at) {
                 return Ok(Some(format!(
                     "materialized view '{name}' lacks some writes, because it or one of its inputs \
                      is not running"
@@ -300,10 +304,13 @@ impl Scripts {
 
 /// Returns the build of a view that is served now. Any other relation is returned as it is.
 fn as_served(relation: &Arc<Definition>, catalog: &Catalog) -> Arc<Definition> {
-    let view = catalog.exact_table(&relation.name).filter(|view| view.is_materialized_view());
-    let id = |url: &str| url.rsplit_once('-').map(|(id, _)| id.to_owned());
-    let served = view.and_then(|view| view.managed());
-    served.filter(|served| id(served.url()) == id(relation.url())).unwrap_or(Arc::clone(relation))
+    let is_replaced = |view: &&Arc<TableDefinition>| {
+        let (build, url) = (relation.url().rsplit('/').next().unwrap_or_default(), relation.url());
+        view.view_id().is_some_and(|id| build.rsplit_once('-').is_some_and(|(own, _)| own == id))
+            && view.options.get("path").is_some_and(|path| path != url)
+    };
+    let view = catalog.exact_table(&relation.name).filter(is_replaced);
+    view.and_then(|view| view.managed()).unwrap_or_else(|| Arc::clone(relation))
 }
 
 /// Says which views have not reached the statement's timestamp, if any.

@@ -1,7 +1,7 @@
 //! The rows that a build must read before it is served: those that its inputs had when it began.
 //!
-//! The sources of other files than those of followed tables report their backlog with each
-//! checkpoint, because only they know which files they have found.
+//! The first tick reads those of the managed inputs. The sources of other files than those of polled
+//! tables report their backlog with each checkpoint, because only they know which files they have found.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -21,13 +21,13 @@ pub(super) struct Backlog(BTreeMap<OperatorId, Goal>);
 
 /// How far a source must read.
 enum Goal {
-    /// The commits of a followed table before this number.
+    /// The commits of a polled table before this number.
     Commits(u64),
     /// These offsets, by split.
     Offsets(Arc<dyn SplitEnumerator>, BTreeMap<String, u64>),
     /// The end of a bounded table.
     End,
-    /// None that can be seen in a checkpoint.
+    /// None that can be seen in a checkpoint, or none that a checkpoint can lack.
     Unknown,
 }
 
@@ -89,11 +89,14 @@ impl Goal {
         if spec.query.is_some() {
             return Ok(Some(Self::End));
         }
+        let enumerator = connector::source(spec, context)?.enumerator();
+        if enumerator.as_ref().is_some_and(|it| it.is_ticked()) {
+            return Ok(Some(Self::Unknown));
+        }
         if is_followed {
             let history = History::read(&spec.options, context).await?;
             return Ok(history.discovered_by(splits).map(Self::Commits));
         }
-        let enumerator = connector::source(spec, context)?.enumerator();
         Ok(Some(match enumerator {
             Some(table) if table.bounded() => Self::End,
             Some(log) => {

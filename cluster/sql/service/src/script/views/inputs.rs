@@ -14,6 +14,8 @@ use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 pub(super) struct Inputs {
     /// Their definitions in the build's job.
     tables: Vec<Arc<TableDefinition>>,
+    /// Those whose files it polls. The timeline brings the changes of the others.
+    polled: Vec<Arc<TableDefinition>>,
 }
 
 /// Returns the followed tables of a view as a catalog defines them.
@@ -26,22 +28,24 @@ pub(super) fn followed(
     record.followed.iter().map(|name| table(name.as_str())).collect()
 }
 
-/// Returns the last removal of rows from each table.
-pub(super) async fn removals(
-    tables: &[Arc<TableDefinition>],
-    context: &ConnectorContext,
-) -> Result<BTreeMap<String, u64>> {
-    let mut removals = BTreeMap::new();
-    for table in tables {
-        removals
-            .insert(table.name.clone(), History::read(&table.options, context).await?.last_removal);
-    }
-    Ok(removals)
-}
-
 impl Inputs {
-    pub(super) fn new(tables: Vec<Arc<TableDefinition>>) -> Self {
-        Self { tables }
+    /// Describes the tables of a build, which `is_ticked` if it is on the timeline.
+    pub(super) fn new(tables: Vec<Arc<TableDefinition>>, is_ticked: bool) -> Self {
+        let polled = tables.iter().filter(|table| !(is_ticked && table.is_ticked()));
+        Self { polled: polled.cloned().collect(), tables }
+    }
+
+    /// Returns the last removal of rows from each polled table.
+    pub(super) async fn removals(
+        &self,
+        context: &ConnectorContext,
+    ) -> Result<BTreeMap<String, u64>> {
+        let mut removals = BTreeMap::new();
+        for table in &self.polled {
+            let history = History::read(&table.options, context).await?;
+            removals.insert(table.name.clone(), history.last_removal);
+        }
+        Ok(removals)
     }
 
     /// Returns a table that is now in another directory, as a view is after it has been rebuilt.
@@ -51,14 +55,14 @@ impl Inputs {
         moved.map(|(table, _)| table.name.as_str())
     }
 
-    /// Returns a table that has changed in a way that the job cannot follow from its `latest`
+    /// Returns a polled table that has changed in a way that the job cannot follow from its `latest`
     /// checkpoint.
     pub(super) async fn lost(
         &self,
         latest: Option<&Manifest>,
         context: &ConnectorContext,
     ) -> Result<Option<&str>> {
-        for table in &self.tables {
+        for table in &self.polled {
             let history = History::read(&table.options, context).await?;
             let mut sources = latest.into_iter().flat_map(|manifest| manifest.sources.values());
             if ScanRequest::of(&table.options).last_removal != Some(history.last_removal)

@@ -7,129 +7,110 @@
 //! - `steps`: the statements, which wait for the reconcilers
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
-//! - `reconciler`: the task of one build
+//! - `reconciler`, `retry`: the task of one build, and its pauses after failures
+//! - `stored`: submits, resumes, stops and removes the job of a build
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
 //! - `origins`: whether a new build would lose rows
+//! - `builds`: what the leader knows of each build
 
 mod backlog;
+mod builds;
 mod inputs;
 mod origins;
 mod reconciler;
+mod retry;
 pub(crate) mod status;
 mod steps;
+mod stored;
 pub(super) mod warnings;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, Weak};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
-use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::batch_query::tables_of;
 use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::CheckpointStore;
-use rainstorm_planner::catalog::{Materialization, Relation, TableDefinition};
+use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::prepared::literal_variables;
 use rainstorm_planner::script::Step;
 use rainstorm_proto::client::ExecuteRequest;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::MutexGuard;
 
-use self::reconciler::{Reconciler, Report};
+pub(crate) use self::builds::Views;
+use self::builds::{Build, Index};
+use self::reconciler::{ERROR_PAUSE, Reconciler};
 use super::Scripts;
-use crate::planning::VIEW_VARIABLE;
-use crate::session::catalog::Snapshot;
-
-/// The reconcilers of one leader.
-#[derive(Default)]
-pub(crate) struct Views {
-    /// The report of each reconciler, by the name of its build.
-    reconcilers: Mutex<BTreeMap<String, watch::Receiver<Report>>>,
-    /// The time as of which the rows of each build are current. It outlives the runs of the job.
-    refreshed: Mutex<BTreeMap<String, TimestampMs>>,
-    /// The builds that keep results of an earlier release, which have been corrected since.
-    with_old_results: Mutex<BTreeSet<String>>,
-    /// The transient error that the reconciler of a build is waiting out.
-    retried_errors: Mutex<BTreeMap<String, String>>,
-    /// The version of the catalog whose views all have reconcilers.
-    seen: Mutex<Weak<Snapshot>>,
-    /// Cancelled when the master stops leading.
-    pub(crate) stopped: CancellationToken,
-}
-
-impl Views {
-    fn report_of(&self, build: &str) -> Option<Report> {
-        lock(&self.reconcilers).get(build).map(|reports| reports.borrow().clone())
-    }
-
-    /// Returns the names of the builds that have a reconciler.
-    fn builds(&self) -> Vec<String> {
-        lock(&self.reconcilers).keys().cloned().collect()
-    }
-
-    /// Records a time as of which a build is current, and returns the latest one that is known.
-    fn note_refreshed(&self, build: &str, time: Option<TimestampMs>) -> Option<TimestampMs> {
-        let mut all = lock(&self.refreshed);
-        let known = all.get(build).copied();
-        all.extend(time.filter(|_| time > known).map(|time| (build.to_owned(), time)));
-        time.max(known)
-    }
-
-    /// Records that a build keeps results that have been corrected since.
-    pub(super) fn note_old_results(&self, build: &str) {
-        lock(&self.with_old_results).insert(build.to_owned());
-    }
-
-    /// Records the transient error of the last step of a build's reconciler, or that it had none.
-    fn note_retried(&self, build: &str, error: Option<String>) {
-        let mut errors = lock(&self.retried_errors);
-        errors.remove(build);
-        errors.extend(error.map(|error| (build.to_owned(), error)));
-    }
-
-    /// Forgets a build that has been removed.
-    fn forget(&self, build: &str) {
-        lock(&self.reconcilers).remove(build);
-        lock(&self.with_old_results).remove(build);
-        lock(&self.refreshed).remove(build);
-    }
-
-    /// Returns whether a job belongs to a view.
-    pub(super) fn has_job(&self, name: &str) -> bool {
-        lock(&self.reconcilers).contains_key(name)
-    }
-}
+use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
 
 impl Scripts {
-    /// Starts a build's reconciler unless it is running, and returns its reports. The reports end
-    /// when the build has been removed.
-    fn reconcile(self: &Arc<Self>, build: &str) -> watch::Receiver<Report> {
+    /// Starts a build's reconciler unless it is running.
+    fn reconcile(self: &Arc<Self>, name: &str) -> Arc<Build> {
+        self.reconcile_views();
         let start = || {
-            let (sender, receiver) = watch::channel(Report::default());
-            let reconciler =
-                Box::pin(Reconciler::new(Arc::clone(self), build.to_owned(), sender).run());
+            let build = Arc::new(Build::new(name));
+            let reconciler = Box::pin(Reconciler::new(Arc::clone(self), Arc::clone(&build)).run());
             tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(reconciler));
-            receiver
+            build
         };
-        lock(&self.views.reconcilers).entry(build.to_owned()).or_insert_with(start).clone()
+        Arc::clone(lock(&self.views.builds).entry(name.to_owned()).or_insert_with(start))
+    }
+
+    /// Gives the views of the catalog their reconcilers, from now on.
+    pub(super) fn reconcile_views(self: &Arc<Self>) {
+        if !self.views.is_watching.swap(true, Ordering::AcqRel) {
+            let follow = Box::pin(Arc::clone(self).follow_catalog());
+            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(follow));
+        }
+    }
+
+    async fn follow_catalog(self: Arc<Self>) {
+        let mut changes = self.planner.catalog.changes();
+        let mut is_first = true;
+        loop {
+            if self.view_index().await.is_err() {
+                // Statements and reconcilers report the error.
+                self.node.clock.sleep(ERROR_PAUSE).await;
+                continue;
+            }
+            if std::mem::take(&mut is_first) {
+                self.adopt_replaced_builds().await;
+            }
+            // The sender lives in `self`.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// Finds the builds that the catalog no longer names. An embedded cluster resumes no jobs, and so
+    /// would never take them off the timeline.
+    async fn adopt_replaced_builds(self: &Arc<Self>) {
+        let Ok(Some(timeline)) = self.runner.timeline().timeline().await else { return };
+        for relation in timeline.relations().iter().filter(|it| timeline.is_view(it.url())) {
+            if let Some((_, name)) = relation.url().rsplit_once('/') {
+                self.reconcile(name);
+            }
+        }
+    }
+
+    /// Returns the views of the present catalog, after telling the reconcilers of any change.
+    async fn view_index(self: &Arc<Self>) -> Result<MutexGuard<'_, Index>> {
+        let mut index = self.views.index.lock().await;
+        let snapshot = self.planner.catalog.snapshot().await?;
+        if !Arc::ptr_eq(&snapshot, &index.snapshot) {
+            let builds = index.advance(snapshot);
+            self.views.wake_outdated(&index);
+            builds.iter().for_each(|name| _ = self.reconcile(name));
+        }
+        Ok(index)
     }
 
     fn checkpoints_of(&self, build: &str) -> CheckpointStore {
         let directory = Path::from_iter(["jobs", build, "steps", "1"]);
         CheckpointStore::new(Arc::clone(&self.node.files), directory, &self.node.writer)
-    }
-
-    /// Starts the reconcilers of the views in a catalog.
-    pub(super) fn reconcile_views(self: &Arc<Self>, snapshot: &Arc<Snapshot>) {
-        let mut seen = lock(&self.views.seen);
-        if std::mem::replace(&mut *seen, Arc::downgrade(snapshot)).ptr_eq(&seen) {
-            return;
-        }
-        for (_, record) in snapshot.catalog.materialized_views() {
-            self.reconcile(&record.build_name(record.build));
-        }
     }
 
     /// Hands a script of an earlier leader to a reconciler if it is the job of a view. Returns
@@ -162,25 +143,35 @@ impl Scripts {
             let commit = async move { planner.catalog.commit(&base, &catalog).await };
             let internal = |error: tokio::task::JoinError| Error::Internal(error.to_string());
             if record == before || tokio::spawn(commit).await.map_err(internal)?? {
-                self.reconcile(&record.build_name(record.build));
                 return Ok(record);
             }
         }
     }
 }
 
-/// Returns the request that runs the INSERT of a view's newest build.
-fn request_of(view: &TableDefinition, record: &Materialization, text: String) -> ExecuteRequest {
-    let marker = (VIEW_VARIABLE.to_owned(), view.name.clone());
-    ExecuteRequest {
-        variables: literal_variables(&text).into_iter().chain([marker]).collect(),
+/// Returns the definitions and the request of a view's newest build. If it `is_ticked`, it is on the
+/// timeline.
+pub(crate) fn job_of(
+    view: &TableDefinition,
+    record: &Materialization,
+    catalog: &Catalog,
+    removals: &BTreeMap<String, u64>,
+    is_ticked: bool,
+) -> (Catalog, ExecuteRequest) {
+    let job = if is_ticked { Materialization::ticked_job } else { Materialization::job };
+    let (definitions, text) = job(record, view, catalog, removals);
+    let markers = [Some(VIEW_VARIABLE), is_ticked.then_some(TICKED_VARIABLE)].into_iter().flatten();
+    let markers = markers.map(|marker| (marker.to_owned(), view.name.clone()));
+    let request = ExecuteRequest {
+        variables: literal_variables(&text).into_iter().chain(markers).collect(),
         text,
         settings: record.settings.clone().into_iter().collect(),
         job_name: record.build_name(record.build),
         base_directory: "/".to_owned(),
         detached: true,
         ..ExecuteRequest::default()
-    }
+    };
+    (definitions, request)
 }
 
 /// Returns the tables that a step scans.

@@ -3,7 +3,7 @@
 //! A build records its *origins*: the offsets at which it starts to read its logs, such as http
 //! tables and Kafka topics. If a new build would start later, it would miss rows that this one has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
@@ -16,7 +16,8 @@ use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::ExecuteRequest;
 use serde::{Deserialize, Serialize};
 
-use super::{request_of, sources_of};
+use super::builds::url_of;
+use super::{job_of, sources_of};
 use crate::events::Stop;
 use crate::script::Scripts;
 
@@ -89,8 +90,18 @@ pub(in crate::script) struct Removal {
     paths: Vec<String>,
     /// A view that is refreshed.
     view: Option<String>,
-    /// The followed tables in those directories, each with its last removal before the step.
-    tables: Vec<(String, u64)>,
+    /// The views that follow the tables in those directories.
+    followers: Vec<Follower>,
+}
+
+/// A view that follows a table from which a step may remove rows.
+struct Follower {
+    view: String,
+    /// The URL of its newest build.
+    url: String,
+    table: String,
+    /// The table's last removal before the step, if the view polls its files.
+    last_removal: Option<u64>,
 }
 
 impl Removal {
@@ -112,7 +123,9 @@ impl Removal {
             {
                 removal.paths.extend(path(sink, false));
             }
-            Step::View(step) if matches!(step.action, ViewAction::Build(2..)) => {
+            Step::View(step)
+                if matches!(step.action, ViewAction::Build(2..)) && !step.is_implied =>
+            {
                 removal.view = Some(step.name.clone());
             }
             _ => {}
@@ -129,14 +142,14 @@ impl Scripts {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<Origins> {
-        let (definitions, insert) = record.job(view, catalog, &BTreeMap::new());
+        let is_ticked = self.runner.timeline().is_enabled().await?;
+        let (definitions, request) = job_of(view, record, catalog, &BTreeMap::new(), is_ticked);
         let has_no_files =
             |it: &Relation| matches!(it, Relation::Table(it) if it.connector != view.connector);
         let mut origins = Origins::default();
         if !definitions.relations().any(has_no_files) {
             return Ok(origins);
         }
-        let request = request_of(view, record, insert);
         let planned = match Box::pin(self.planner.plan_with(&definitions, &request)).await {
             Ok(planned) => planned,
             Err(Stop::Failed(failed)) => return Err(Error::Invalid(failed.message)),
@@ -196,39 +209,63 @@ impl Scripts {
             return Ok(());
         }
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let followed: BTreeSet<_> =
-            catalog.materialized_views().flat_map(|(_, record)| record.followed).collect();
-        for name in followed {
-            let Some(table) = catalog.exact_table(&name) else { continue };
-            if table.options.get("path").is_some_and(|path| removal.paths.contains(path)) {
-                let history = History::read(&table.options, &self.node.connectors).await?;
-                removal.tables.push((name, history.last_removal));
+        let timeline = self.runner.timeline().timeline().await?;
+        for (view, record) in Vec::from_iter(catalog.materialized_views()) {
+            let url = url_of(&record.build_name(record.build));
+            let is_ticked = timeline.as_ref().is_some_and(|timeline| timeline.is_view(&url));
+            for name in record.followed {
+                let Some(table) = catalog.exact_table(&name) else { continue };
+                if !table.options.get("path").is_some_and(|path| removal.paths.contains(path)) {
+                    continue;
+                }
+                let last_removal = if is_ticked && table.is_ticked() {
+                    None
+                } else {
+                    Some(History::read(&table.options, &self.node.connectors).await?.last_removal)
+                };
+                let (view, url) = (view.name.clone(), url.clone());
+                removal.followers.push(Follower { view, url, table: name, last_removal });
             }
         }
         Ok(())
     }
 
+    /// Returns whether a view cannot follow what a step has done to its table.
+    async fn is_cut_off(&self, follower: &Follower, catalog: &Catalog) -> Result<bool> {
+        let Follower { url, table, last_removal, .. } = follower;
+        let Some(before) = last_removal else {
+            let timeline = self.runner.timeline().if_open();
+            // Its next build may have replaced it already.
+            return Ok(timeline.is_some_and(|it| it.why_broken(url).is_some() || !it.is_view(url)));
+        };
+        let Some(table) = catalog.exact_table(table) else { return Ok(false) };
+        Ok(History::read(&table.options, &self.node.connectors).await?.last_removal != *before)
+    }
+
     /// Returns a warning for each view that needs a rebuild after a step, and cannot have one.
     pub(in crate::script) async fn after_removal(&self, removal: Removal) -> Result<Vec<String>> {
-        let (mut changed, mut warnings) = (Vec::from_iter(removal.view), Vec::new());
-        if changed.is_empty() && removal.tables.is_empty() {
+        // Each relation that has lost rows, and the follower that this affects unless it affects all.
+        let mut changed = Vec::from_iter(removal.view.map(|view| (view, None)));
+        let mut warnings = Vec::new();
+        if changed.is_empty() && removal.followers.is_empty() {
             return Ok(warnings);
         }
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        for (name, before) in removal.tables {
-            let Some(table) = catalog.exact_table(&name) else { continue };
-            if History::read(&table.options, &self.node.connectors).await?.last_removal != before {
-                changed.push(name);
+        for follower in removal.followers {
+            if self.is_cut_off(&follower, catalog).await? {
+                changed.push((follower.table, Some(follower.view)));
             }
         }
         let mut views: Vec<_> = catalog.materialized_views().collect();
-        while let Some(input) = changed.pop() {
-            let followers: Vec<_> =
-                views.extract_if(.., |it| it.1.followed.contains(&input)).collect();
+        while let Some((input, only)) = changed.pop() {
+            let followers = views.extract_if(.., |(view, record)| {
+                record.followed.contains(&input) && only.as_ref().is_none_or(|it| *it == view.name)
+            });
+            let followers: Vec<_> = followers.collect();
             for (view, record) in followers {
                 let lost = self.lost_history(view, &record, catalog).await;
                 match lost.unwrap_or_else(|error| Some(error.to_string())) {
-                    None => changed.push(view.name.clone()),
+                    None => changed.push((view.name.clone(), None)),
                     Some(lost) => warnings.push(format!(
                         "materialized view '{}' is now stale: {}",
                         view.name,

@@ -1,14 +1,16 @@
 //! The state of each materialized view, for `rainstorm.materialized_views` and the metrics.
 
-use object_store::ObjectStoreExt as _;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::Result;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Catalog, Materialization, Unreadable};
+use rainstorm_timeline::Timestamp;
 
-use super::reconciler::Report;
+use super::builds::{Build, Failed, Report, url_of};
 use super::warnings::Lineage;
 use crate::script::Scripts;
+use crate::upgrade;
 
 /// The state of a materialized view.
 #[derive(Debug, Clone)]
@@ -109,21 +111,21 @@ impl Scripts {
         if record.is_suspended {
             return Some(Fault::Suspended);
         }
-        let build = record.build_name(record.build);
-        let job = self.jobs.find(&build);
-        let failure = || {
-            let failed = job.as_ref().filter(|job| job.state() == JobState::Failed);
-            failed.map(|job| job.describe().error).filter(|error| !error.is_empty())
-        };
-        match self.views.report_of(&build) {
-            Some(Report::Stale(why)) => Some(Fault::Stale(why)),
-            Some(Report::Failed(error)) => Some(Fault::Failed(failure().unwrap_or(error))),
-            // A new leader may not have reported the failure yet.
-            _ => match failure() {
-                Some(error) => Some(Fault::Failed(error)),
-                None => job.as_ref()?.waits_for_source().map(Fault::Blocked),
-            },
+        let build = self.views.newest(record)?;
+        match build.report() {
+            Report::Stale(why) => Some(Fault::Stale(why)),
+            Report::Failed(failed) if !self.has_recovered(&build, &failed) => {
+                Some(Fault::Failed(failed.error))
+            }
+            _ => build.job()?.waits_for_source().map(Fault::Blocked),
         }
+    }
+
+    /// Returns whether a build has committed a checkpoint since it failed. Readers may see that
+    /// checkpoint before the reconciler does.
+    pub(super) fn has_recovered(&self, build: &Build, failed: &Failed) -> bool {
+        let checkpoint = self.runner.timeline().if_open().and_then(|it| it.checkpoint(&build.url));
+        checkpoint.is_some_and(|checkpoint| checkpoint.number > failed.checkpoint)
     }
 
     /// Makes a view no more current than the views that it depends on, if those do not follow their
@@ -147,10 +149,11 @@ impl Scripts {
 
     async fn status_of(&self, name: &str, record: &Materialization) -> ViewStatus {
         let job_id = record.build_name(record.build);
-        let (job, fault) = (self.jobs.find(&job_id), self.fault_of(record));
+        let (build, fault) = (self.views.newest(record), self.fault_of(record));
+        let job = build.as_ref().and_then(|build| build.job());
         let is_complete = fault.is_none()
             && record.served == Some(record.build)
-            && self.views.report_of(&job_id) == Some(Report::Complete);
+            && build.is_some_and(|build| build.report() == Report::Complete);
         let state = match (&fault, record.served) {
             (Some(Fault::Suspended), _) => "suspended",
             (Some(Fault::Stale(_)), _) => "stale",
@@ -165,7 +168,7 @@ impl Scripts {
             Some(Fault::Stale(error) | Fault::Failed(error)) => Some(error),
             _ => job.map(|job| job.describe().error).filter(|error| !error.is_empty()),
         };
-        let served = record.served.and_then(|build| self.jobs.find(&record.build_name(build)));
+        let served = self.views.served(record).and_then(|build| build.job());
         let checkpoint = served.map(|job| job.freshness().checkpoint).filter(|number| *number > 0);
         ViewStatus {
             name: name.to_owned(),
@@ -182,14 +185,25 @@ impl Scripts {
     /// Returns the time as of which the served rows of a view are current. If its job has not run
     /// under this leader, that is the time of its last stored checkpoint.
     pub(super) async fn refreshed_ms(&self, record: &Materialization) -> Option<TimestampMs> {
-        let build = record.build_name(record.served?);
-        let reported = self.jobs.find(&build).and_then(|job| job.freshness().as_of_ms);
-        if let Some(known) = self.views.note_refreshed(&build, reported) {
+        let name = record.build_name(record.served?);
+        let (build, url, now) = (self.views.build(&name), url_of(&name), self.node.clock.now_ms());
+        let freshness = build.as_ref().map(|build| build.freshness()).unwrap_or_default();
+        let timeline = self.runner.timeline().timeline().await.ok().flatten();
+        let timeline = timeline.filter(|timeline| timeline.is_view(&url));
+        if let Some(as_of_ms) = freshness.as_of_ms {
+            let Some(timeline) = timeline else { return Some(as_of_ms) };
+            let of_inputs = timeline.behind_since(&url).map_or(now, Timestamp::ms);
+            return Some(of_inputs.min(if freshness.is_settled { now } else { as_of_ms }));
+        }
+        // Later checkpoints prove nothing while a source cannot be read.
+        if let Some(known) = build.as_ref().and_then(|build| lock(&build.notes).stored_ms) {
             return Some(known);
         }
-        let store = self.checkpoints_of(&build);
-        let last = *store.head().await.ok()??.head.checkpoints.last()?;
-        let manifest = self.node.files.head(&store.path_of(&last)).await.ok()?;
-        self.views.note_refreshed(&build, Some(manifest.last_modified.timestamp_millis()))
+        let stored_ms = match timeline {
+            Some(timeline) => timeline.checkpoint(&url).map(|checkpoint| checkpoint.at.ms()),
+            None => upgrade::views::stored_ms(&self.checkpoints_of(&name), &*self.node.files).await,
+        };
+        build.inspect(|build| lock(&build.notes).stored_ms = stored_ms);
+        stored_ms
     }
 }

@@ -11,11 +11,11 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::Materialization;
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
-use tokio::sync::watch;
 
+use super::builds::{Build, Failed, Report, view_id};
 use super::dropped;
 use super::origins::advice;
-use super::reconciler::{Report, TICK};
+use super::warnings::Lineage;
 use crate::events::{Events, Stop, send};
 use crate::script::notices::Notices;
 use crate::script::{ScriptRun, Scripts};
@@ -23,6 +23,8 @@ use crate::statements::Listing;
 
 /// How long a statement waits before it is listed as a job, which can then be cancelled.
 const LISTING_DELAY: Duration = Duration::from_secs(15);
+/// How often the client that waits for a build is told of its job's warnings and waits.
+const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ScriptRun {
     /// Changes a view in the catalog, and waits until its reconciler has acted.
@@ -65,18 +67,24 @@ impl Scripts {
             Box::pin(self.check_history(&step.name)).await?;
         }
         let record = self.change_view((&step.name, &step.id), change).await?;
-        let build = record.build_name(record.build);
-        let (reports, mut notices) = (self.reconcile(&build), Notices::default());
+        let (build, mut notices) =
+            (self.reconcile(&record.build_name(record.build)), Notices::default());
+        let (mut reports, mut catalog) = (build.report.subscribe(), self.planner.catalog.changes());
+        let is_building = matches!(step.action, ViewAction::Build(_));
         loop {
-            let has_acted = self.has_acted(step, record.build, &reports).await;
+            let has_acted = self.has_acted(step, record.build, &build).await;
             // A warning comes first, because it may explain an error.
-            if matches!(step.action, ViewAction::Build(_)) {
+            if is_building {
                 self.report_build(&step.name, &build, &mut notices, events).await?;
             }
             if has_acted? {
                 return Ok(());
             }
-            self.node.clock.sleep(TICK / 2).await;
+            tokio::select! {
+                _ = reports.changed() => {}
+                _ = catalog.changed() => {}
+                () = self.node.clock.sleep(NOTICE_INTERVAL), if is_building => {}
+            }
         }
     }
 
@@ -84,12 +92,14 @@ impl Scripts {
     async fn report_build(
         &self,
         view: &str,
-        build: &str,
+        build: &Build,
         notices: &mut Notices,
         events: &Events,
     ) -> Result<(), Stop> {
-        let job = self.jobs.find(build);
+        let lineage = Lineage::of(&self.planner.catalog.snapshot().await?.catalog, view);
+        let job = build.job();
         if let Some(job) = &job {
+            job.take_input_warnings(job.state() == JobState::Finished);
             notices.send_warnings(job, events).await?;
             notices.send_restart(job, events).await?;
         }
@@ -97,8 +107,13 @@ impl Scripts {
             .and_then(|job| job.waits_for_source().or_else(|| job.waits_for_sink()))
             .or_else(|| (!self.runner.has_workers()).then(|| "waiting for a worker".to_owned()))
             .or_else(|| {
-                let errors = lock(&self.views.retried_errors);
-                errors.get(build).map(|error| format!("waiting: {error}"))
+                lock(&build.notes).retried_error.as_ref().map(|it| format!("waiting: {it}"))
+            })
+            .or_else(|| {
+                lineage.inputs().iter().find_map(|(name, record)| {
+                    let fault = self.fault_of(record)?.predicate();
+                    Some(format!("waiting for view '{name}', which {fault}"))
+                })
             });
         if let Some(reason) = notices.due_wait(reason, self.node.clock.instant()) {
             send(events, Event::Warning(format!("materialized view '{view}' is {reason}"))).await?;
@@ -121,26 +136,23 @@ impl Scripts {
         }
     }
 
-    async fn has_acted(
-        &self,
-        step: &ViewStep,
-        build: u64,
-        reports: &watch::Receiver<Report>,
-    ) -> Result<bool> {
+    async fn has_acted(&self, step: &ViewStep, number: u64, build: &Build) -> Result<bool> {
         let (snapshot, name) = (self.planner.catalog.snapshot().await?, &step.name);
         let record = snapshot.catalog.exact_table(name).and_then(|it| it.materialization());
         let record = record.filter(|it| it.id == step.id).ok_or_else(|| dropped(name))?;
         let is_overtaken =
-            record.build != build || record.is_suspended != (step.action == ViewAction::Suspend);
+            record.build != number || record.is_suspended != (step.action == ViewAction::Suspend);
         let failed = |why: &str| {
             Err(Error::Invalid(format!("cannot build materialized view '{name}': {why}")))
         };
-        match (step.action, &*reports.borrow()) {
+        match (step.action, &build.report()) {
             (ViewAction::Build(wanted), _) if record.served == Some(wanted) => Ok(true),
-            (ViewAction::Build(wanted), _) if is_overtaken || wanted != build => failed(
+            (ViewAction::Build(wanted), _) if is_overtaken || wanted != number => failed(
                 "it was suspended, or rows were removed from one of its tables, in the meantime",
             ),
-            (ViewAction::Build(_), Report::Failed(error) | Report::Stale(error)) => failed(error),
+            (ViewAction::Build(_), Report::Failed(Failed { error, .. }) | Report::Stale(error)) => {
+                failed(error)
+            }
             (ViewAction::Build(_), _) => Ok(false),
             (_, report) => {
                 Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)
@@ -150,7 +162,7 @@ impl Scripts {
 
     /// Waits until all builds of a dropped view are gone.
     async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
-        let mut builds = self.views.builds();
+        let mut builds = self.views.builds_of(id);
         for directory in ["jobs", Materialization::DIRECTORY] {
             let listed = self.node.files.list_with_delimiter(Some(&Path::from(directory))).await;
             let listed =
@@ -159,10 +171,10 @@ impl Scripts {
                 listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned),
             );
         }
-        builds.retain(|name| name.rsplit_once('-').is_some_and(|(view, _)| view == id));
-        let reconcilers: Vec<_> = builds.iter().map(|build| self.reconcile(build)).collect();
-        for mut reports in reconcilers {
-            while reports.changed().await.is_ok() {}
+        builds.retain(|name| view_id(name) == id && name != id);
+        let builds: Vec<_> = builds.iter().map(|name| self.reconcile(name)).collect();
+        for build in builds {
+            build.removed.cancelled().await;
         }
         Ok(())
     }

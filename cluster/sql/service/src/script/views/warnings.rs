@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -12,9 +14,10 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Catalog, Materialization};
 use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::Timestamp;
 
+use super::builds::{Report, url_of};
 use super::origins::Removal;
-use super::reconciler::Report;
 use super::sources_of;
 use super::status::Fault;
 use crate::events::{Events, Stop, send};
@@ -131,25 +134,61 @@ impl Scripts {
         ))
     }
 
-    /// Returns whether a view or one of its inputs is suspended, stale or failed, so that waiting for
-    /// it is of no use.
-    pub(in crate::script) fn is_out_of_service(&self, view: &str, catalog: &Catalog) -> bool {
+    /// Returns whether a view or one of its inputs is suspended, stale or failed, so that it is of no
+    /// use to wait until it reaches `floor`. If a write up to then may have removed the cause of a
+    /// failure, the failed view is retried at once instead.
+    pub(in crate::script) fn is_out_of_service(
+        &self,
+        view: &str,
+        catalog: &Catalog,
+        floor: Timestamp,
+    ) -> bool {
         let Lineage(views) = Lineage::of(catalog, view);
-        let mut faults = views.iter().filter_map(|(_, record)| self.fault_of(record));
-        views.is_empty() || faults.any(|fault| !matches!(fault, Fault::Blocked(_)))
+        views.is_empty() || views.iter().any(|(_, record)| self.is_stuck(record, floor))
+    }
+
+    fn is_stuck(&self, record: &Materialization, floor: Timestamp) -> bool {
+        let build = self.views.newest(record).filter(|_| !record.is_suspended);
+        let Some(build) = build else { return record.is_suspended };
+        let failed = match build.report() {
+            Report::Failed(failed) if !self.has_recovered(&build, &failed) => failed,
+            report => return matches!(report, Report::Stale(_)),
+        };
+        let timeline = self.runner.timeline().if_open().filter(|_| floor > failed.at);
+        let may_recover = timeline.is_some_and(|it| it.has_changed(&build.url, failed.at));
+        if may_recover && !std::mem::replace(&mut lock(&build.notes).is_awaited, true) {
+            build.wake.notify_one();
+        }
+        !may_recover
+    }
+
+    fn has_failed(&self, Lineage(views): &Lineage) -> bool {
+        views.iter().any(|(_, record)| matches!(self.fault_of(record), Some(Fault::Failed(_))))
     }
 
     fn has_old_results(&self, record: &Materialization) -> bool {
-        let builds = lock(&self.views.with_old_results);
-        !builds.is_empty()
-            && record.served.is_some_and(|it| builds.contains(&record.build_name(it)))
+        self.views.served(record).is_some_and(|build| lock(&build.notes).has_old_results)
     }
 
     pub(super) fn is_restarting(&self, record: &Materialization) -> bool {
-        let build = record.build_name(record.build);
         let is_interrupted = |state| !matches!(state, JobState::Running | JobState::Finished);
-        self.jobs.find(&build).is_some_and(|job| is_interrupted(job.state()))
-            && self.views.report_of(&build) != Some(Report::Complete)
+        self.views.newest(record).is_some_and(|build| {
+            build.job().is_some_and(|job| is_interrupted(job.state()))
+                && build.report() != Report::Complete
+        })
+    }
+
+    /// Starts the views of an embedded cluster if a script without a session would wait for one.
+    async fn reconcile_if_behind(self: &Arc<Self>, names: &[String], catalog: &Catalog) {
+        if names.is_empty() || self.views.is_watching.load(Ordering::Acquire) {
+            return;
+        }
+        let Ok(Some(timeline)) = self.runner.timeline().timeline().await else { return };
+        let records = names.iter().filter_map(|name| catalog.exact_table(name)?.materialization());
+        let mut urls = records.filter_map(|it| Some(url_of(&it.build_name(it.served?))));
+        if urls.any(|url| timeline.behind_since(&url).is_some()) {
+            self.reconcile_views();
+        }
     }
 }
 
@@ -187,16 +226,20 @@ impl ScriptRun {
         if let Some(reads) = reads
             && let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await
         {
-            views.extend(reads.names(&snapshot.catalog).into_iter().map(|name| (name, false)));
+            let names = reads.names(&snapshot.catalog);
+            self.scripts.reconcile_if_behind(&names, &snapshot.catalog).boxed().await;
+            views.extend(names.into_iter().map(|name| (name, false)));
         }
-        self.warn_of_stale(&mut views, events).await?;
-        if let Err(error) = self.scripts.before_removal(&mut removal).await {
+        // A failed view may recover while the step waits for it, and another may fail.
+        self.warn_of_stale(&mut views, false, events).await?;
+        if let Err(error) = self.scripts.before_removal(&mut removal).boxed().await {
             tracing::warn!(%error, "cannot find the views that follow a table");
         }
-        tokio::select! {
-            done = step => done?,
+        let done = tokio::select! {
+            done = step => done,
             Err(stop) = self.keep_warning(&mut views, events), if is_unbounded => return Err(stop),
-        }
+        };
+        done.and(self.warn_of_stale(&mut views, true, events).await)?;
         let stale = self.scripts.after_removal(removal).await;
         for warning in stale.unwrap_or_else(|it| vec![format!("cannot check the views: {it}")]) {
             send(events, Event::Warning(warning)).await?;
@@ -208,11 +251,16 @@ impl ScriptRun {
     async fn warn_of_stale(
         &self,
         views: &mut BTreeMap<String, bool>,
+        includes_failed: bool,
         events: &Events,
     ) -> Result<(), Stop> {
         for (name, was_stale) in views {
             let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await else { break };
-            let warning = self.scripts.staleness(&Lineage::of(&snapshot.catalog, name)).await;
+            let lineage = Lineage::of(&snapshot.catalog, name);
+            if !includes_failed && self.scripts.has_failed(&lineage) {
+                continue;
+            }
+            let warning = self.scripts.staleness(&lineage).await;
             let is_news = !std::mem::replace(was_stale, warning.is_some());
             if let Some(warning) = warning.filter(|_| is_news) {
                 send(events, Event::Warning(warning)).await?;
@@ -231,7 +279,7 @@ impl ScriptRun {
         }
         loop {
             self.scripts.node.clock.sleep(CHECK_INTERVAL).await;
-            self.warn_of_stale(views, events).await?;
+            self.warn_of_stale(views, true, events).await?;
         }
     }
 }

@@ -1,0 +1,204 @@
+//! Submits, resumes, stops and removes the job of a build, and deletes its rows.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use rainstorm_base::ids::unique_id;
+use rainstorm_engine::connector::LeaseStore;
+use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
+use rainstorm_jobs::{Manifest, Message};
+use rainstorm_master::registry::job::Job;
+use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_timeline::Timeline;
+
+use super::builds::{Build, Report};
+use super::inputs::{Inputs, followed};
+use super::job_of;
+use crate::script::Scripts;
+use crate::script::resume::resume;
+use crate::upgrade;
+
+/// How long a stopped job may take to release its name.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a new build waits for the release of the leases of earlier builds.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The job record, the checkpoints and the rows of a build.
+#[derive(Clone, Copy)]
+pub(super) struct StoredBuild<'a> {
+    pub(super) scripts: &'a Arc<Scripts>,
+    pub(super) build: &'a Build,
+    /// `None` while a node of release 0.2 is a member.
+    pub(super) timeline: Option<&'a Arc<Timeline>>,
+}
+
+impl<'a> StoredBuild<'a> {
+    /// Returns the timeline if the build is on it.
+    fn own_timeline(self) -> Option<&'a Arc<Timeline>> {
+        self.timeline.filter(|timeline| timeline.is_view(&self.build.url))
+    }
+
+    /// Returns the last checkpoint whose rows are published, given the last that its job has reported.
+    pub(super) async fn checkpoint(self, published: u64) -> Result<Option<Manifest>> {
+        if let Some(timeline) = self.own_timeline() {
+            let checkpoint = timeline.checkpoint(&self.build.url);
+            return checkpoint.map(|it| Manifest::from_json(&it.manifest)).transpose();
+        }
+        upgrade::views::checkpoint(&self.scripts.checkpoints_of(&self.build.name), published).await
+    }
+
+    /// Returns whether an earlier job may have given it rows.
+    pub(super) async fn has_rows(self) -> bool {
+        self.own_timeline().is_some() || self.files().next().await.is_some()
+    }
+
+    /// Stores the submission of a new build, and returns the tables that it follows.
+    pub(super) async fn submit(
+        self,
+        view: &TableDefinition,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<Inputs> {
+        let (scripts, is_ticked) = (self.scripts, self.timeline.is_some());
+        let inputs = Inputs::new(followed(record, catalog)?, is_ticked);
+        let removals = inputs.removals(&scripts.node.connectors).await?;
+        let (definitions, mut request) = job_of(view, record, catalog, &removals, is_ticked);
+        self.release_earlier_builds(record).await?;
+        // The job reports a log that cannot be reached. Without origins, a rebuild is refused more
+        // often than necessary.
+        let origins = Box::pin(scripts.origins(view, record, catalog)).await;
+        origins.unwrap_or_default().record_in(&mut request);
+        let (id, desired_state) = (unique_id().to_string(), DesiredState::Running);
+        let new = Submission { id, desired_state, request, abandoned_checkpoints: [].into() };
+        let submit = |stored: &mut JobRecord| {
+            if stored.submission.is_none() {
+                stored.submission = Some(new.clone());
+                let catalog = definitions.to_script();
+                stored.set_definitions(Definitions { catalog, ..Definitions::default() });
+            }
+        };
+        scripts.node.job_records().update(&self.build.name, submit).await?;
+        Ok(Inputs::new(followed(record, &definitions)?, is_ticked))
+    }
+
+    /// Releases what the earlier builds of the view hold in other systems, once they have stopped.
+    /// They never run again, and the new build may need a replication slot of the same name.
+    async fn release_earlier_builds(self, record: &Materialization) -> Result<()> {
+        let Scripts { jobs, node, views, .. } = &**self.scripts;
+        let is_earlier = |name: &str| {
+            let (id, build) = name.rsplit_once('-').unwrap_or_default();
+            id == record.id && build.parse::<u64>().is_ok_and(|build| build < record.build)
+        };
+        let leases = LeaseStore::open(&node.connectors).ok().filter(|_| record.build > 1);
+        let Some(leases) = leases else { return Ok(()) };
+        // Their own reconcilers stop them.
+        let builds = views.builds_of(&record.id).into_iter().filter(|name| is_earlier(name));
+        let running: Vec<_> = builds.flat_map(|name| jobs.running_inserts(&name)).collect();
+        for job in running {
+            job.ended().await;
+        }
+        // The leader repeats a release that fails or is cut short.
+        tokio::select! {
+            released = leases.remove_if(is_earlier) => released,
+            () = node.clock.sleep(RELEASE_TIMEOUT) => Ok(()),
+        }
+    }
+
+    /// Starts the submitted job from its last checkpoint, or adopts its tasks.
+    pub(super) async fn resume(self) -> Result<Arc<Job>> {
+        let (Scripts { jobs, node, views, .. }, name) = (&**self.scripts, &self.build.name);
+        if let Some(job) = jobs.running_inserts(name).pop() {
+            views.note_job(&job);
+            return Ok(job);
+        }
+        // The last script writes the record until it releases the name.
+        drop(jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?);
+        self.catch_up().await?;
+        let id = unique_id().to_string();
+        let restart = |stored: &mut JobRecord| {
+            // The tasks of a running submission may still be adopted.
+            let submission = stored.submission.as_mut();
+            if let Some(it) = submission.filter(|it| it.desired_state != DesiredState::Running) {
+                (it.id, it.desired_state) = (id.clone(), DesiredState::Running);
+            }
+        };
+        node.job_records().update(name, restart).await?;
+        let mut started = self.build.job.subscribe();
+        resume(self.scripts, name).await.inspect_err(|it| jobs.suspend(name, &it.to_string()))?;
+        let script_ended = async {
+            if jobs.claim(name, &[], pending()).await.is_err() {
+                pending::<()>().await;
+            }
+        };
+        let has_job = tokio::select! {
+            biased;
+            _ = started.changed() => true,
+            () = script_ended => false,
+        };
+        self.build.job().filter(|_| has_job).ok_or_else(|| {
+            let error = jobs.suspended_of(name).pop().map(|job| job.error);
+            Error::Invalid(error.unwrap_or_else(|| "its job has not started".to_owned()))
+        })
+    }
+
+    /// Copies the last checkpoint from the timeline to the store, from which jobs are resumed.
+    async fn catch_up(self) -> Result<()> {
+        let store = self.scripts.checkpoints_of(&self.build.name);
+        if let Some(checkpoint) = self.timeline.and_then(|it| it.checkpoint(&self.build.url)) {
+            store.catch_up(&checkpoint.manifest).await?;
+        }
+        // A view that keeps failing takes no checkpoint after which its garbage would be deleted.
+        if matches!(self.build.report(), Report::Failed(_))
+            && let Some(held) = store.head().await?
+            && let Err(error) = store.collect_garbage(&held.head).await
+        {
+            tracing::debug!(job_id = self.build.name, %error, "old checkpoint files are kept");
+        }
+        Ok(())
+    }
+
+    /// Stops the job, so that no leader resumes it.
+    pub(super) async fn stop(self) -> Result<()> {
+        let (Scripts { jobs, node, .. }, name) = (&**self.scripts, &self.build.name);
+        for job in jobs.running_inserts(name) {
+            job.send(Message::Cancel);
+            job.ended().await;
+        }
+        jobs.fail_inherited(name, "its materialized view has stopped it");
+        // A view that is dropped must also stop on a full disk.
+        rainstorm_sdfs::using_reserve(node.job_records().stop(name, None)).await
+    }
+
+    /// Takes a replaced build off the timeline, which frees its changes and those of its inputs. Its
+    /// files keep its last rows.
+    pub(super) async fn retire(self) -> Result<()> {
+        let Some(timeline) = self.own_timeline() else { return Ok(()) };
+        Box::pin(timeline.flush_where(|url| url == self.build.url)).await?;
+        timeline.remove(&self.build.url).await
+    }
+
+    /// Deletes the rows, and then the job, by which the next leader would find them.
+    pub(super) async fn remove(self) -> Result<()> {
+        let (Scripts { jobs, node, runner, .. }, name) = (&**self.scripts, &self.build.name);
+        let _claim = jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?;
+        if let Some(timeline) = self.timeline {
+            timeline.remove(&self.build.url).await?;
+        }
+        let deleted = node.files.delete_stream(self.files()).try_collect::<Vec<_>>().await;
+        deleted
+            .map_err(|error| Error::storage("delete the files of a materialized view", error))?;
+        runner.release_leases(name).await?;
+        node.job_records().remove(name).await?;
+        jobs.remove(name).map(drop)
+    }
+
+    fn files(self) -> BoxStream<'static, object_store::Result<Path>> {
+        let directory = Path::from(Materialization::DIRECTORY).join(&*self.build.name);
+        self.scripts.node.files.list(Some(&directory)).map_ok(|file| file.location).boxed()
+    }
+}
