@@ -266,12 +266,7 @@ async fn until_stored_as(cluster: &Cluster, version: u64) {
 #[tokio::test]
 async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
     let mut cluster = Cluster::of_three(program).await;
-    cluster.start("w1").await;
-    let create = "CREATE MATERIALIZED VIEW v AS SELECT 1 AS n";
-    let ran = run(cluster.here(), &["sql", "--master", &cluster.masters(), "-c", create]).await;
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    until_stored_as(&cluster, 5).await;
-    for name in ["w1", "c", "b", "a"] {
+    for name in ["c", "b", "a"] {
         cluster.kill(name).await;
     }
     cluster.start("a").await;

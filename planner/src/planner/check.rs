@@ -14,6 +14,7 @@ use crate::passwords::Passwords;
 use crate::query;
 use crate::script::{JobPlan, Script, Step};
 use crate::session::Session;
+use crate::settings::TimelineUse;
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 
 impl Planner {
@@ -27,8 +28,10 @@ impl Planner {
             Ok(template) => template,
             Err(errors) => return errors.0.into_iter().map(Finding::from).collect(),
         };
+        let mut session = session.clone();
+        session.settings.use_timeline(TimelineUse::Reads);
         let mut checker = Checker {
-            planner: ScriptPlanner::new(self, session.clone(), &script.base_directory),
+            planner: ScriptPlanner::new(self, session, &script.base_directory),
             text: template.text(),
             undefined: Vec::new(),
             tables: BTreeMap::new(),

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SourceMode};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SINK_PARALLELISM, SourceMode};
 use rainstorm_core::graph::{ScanChanges, ScanRequest};
 use sqlparser::ast;
 use sqlparser::tokenizer::Span;
@@ -205,6 +205,8 @@ fn as_upserts(mut table: Arc<TableDefinition>) -> Arc<TableDefinition> {
     if table.lines().is_some() && !table.primary_key.is_empty() {
         let options = &mut Arc::make_mut(&mut table).options;
         let kind = options.remove(CHANGELOG_COLUMN);
+        // Such a table cannot be written, and would refuse the option.
+        options.remove(SINK_PARALLELISM.key);
         ScanRequest::update(options, |scan| scan.upsert_kind_column = kind);
     }
     table
