@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use arrow::array::{Array as _, ArrayRef, BooleanArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, UInt32Array};
 use arrow::datatypes::{FieldRef, SchemaRef};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::physical_expr::PhysicalExprRef;
@@ -42,8 +42,8 @@ pub(crate) enum OnFailure {
 #[derive(Default)]
 pub(crate) struct Failures {
     pub(crate) policy: OnFailure,
-    /// `None` while no row waits.
-    rows: Option<Box<WaitingRows>>,
+    /// One non-empty set for each type of row. The two inputs of a join may differ in it.
+    rows: Vec<WaitingRows>,
     /// Present while the operator holds its results back, because one of them cannot be computed.
     result: Option<Failure>,
     may_retry: bool,
@@ -137,7 +137,9 @@ impl Failures {
     fn add(&mut self, row: &Batch, copies: Option<i64>, error: Error) -> Result<()> {
         let (schema, columns) = (row.schema(), row.rows().columns());
         let copies = copies.filter(|_| self.policy == OnFailure::Wait);
-        let waiting = self.rows.take().or_else(|| WaitingRows::new(&schema));
+        let known = self.rows.iter().position(|waiting| waiting.has_types_of(columns));
+        let waiting =
+            known.map(|it| self.rows.swap_remove(it)).or_else(|| WaitingRows::new(&schema));
         let (Some(copies), Some(mut waiting)) = (copies, waiting) else {
             return Err(naming(error, "row", schema.fields(), columns));
         };
@@ -151,7 +153,7 @@ impl Failures {
             waiting.by_id.remove(&ids[0]);
             waiting.table.free(ids[0]);
         }
-        self.rows = Some(waiting).filter(|waiting| !waiting.by_id.is_empty());
+        self.rows.extend(Some(waiting).filter(|waiting| !waiting.by_id.is_empty()));
         Ok(())
     }
 
@@ -177,7 +179,7 @@ impl Failures {
 
     /// Returns whether any error is put off.
     pub(crate) fn is_pending(&self) -> bool {
-        self.rows.is_some() || self.result.is_some()
+        !self.rows.is_empty() || self.result.is_some()
     }
 
     /// Lets the errors age, and allows the next flush.
@@ -185,18 +187,17 @@ impl Failures {
         (self.now, self.may_retry) = (self.now + time, true);
     }
 
-    /// Fails with the oldest error, if that has waited for at least `patience`.
+    /// Fails with an error that has waited for at least `patience`.
     ///
     /// # Errors
     /// `Compute`, which names the row.
     pub(crate) fn check(&self, patience: Duration) -> Result<()> {
         let is_due = |failure: &Failure| failure.since.saturating_add(patience) <= self.now;
-        if let Some(waiting) = &self.rows
-            && let Some((id, (_, failure))) = waiting.by_id.iter().min_by_key(|row| row.1.1.since)
-            && is_due(failure)
-        {
-            let row = waiting.table.keys(&[*id])?;
-            return Err(naming(failure.error.clone(), "row", waiting.schema.fields(), &row));
+        for waiting in &self.rows {
+            if let Some((id, (_, failure))) = waiting.by_id.iter().find(|(_, row)| is_due(&row.1)) {
+                let row = waiting.table.keys(&[*id])?;
+                return Err(naming(failure.error.clone(), "row", waiting.schema.fields(), &row));
+            }
         }
         self.result.as_ref().filter(|it| is_due(it)).map_or(Ok(()), |it| Err(it.error.clone()))
     }
@@ -204,17 +205,20 @@ impl Failures {
     /// Returns an estimate of the memory of the waiting rows, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         // The text of an error may repeat a value.
-        self.rows
-            .as_ref()
-            .map_or(0, |it| 2 * it.table.memory_bytes() + it.by_id.len() * ERROR_BYTES)
+        self.rows.iter().map(|it| 2 * it.table.memory_bytes() + it.by_id.len() * ERROR_BYTES).sum()
     }
 }
 
 impl WaitingRows {
     /// Returns `None` if such rows cannot be compared.
-    fn new(schema: &SchemaRef) -> Option<Box<Self>> {
+    fn new(schema: &SchemaRef) -> Option<Self> {
         let table = GroupTable::of_rows(schema.fields()).ok()?;
-        Some(Box::new(Self { schema: schema.clone(), table, by_id: BTreeMap::new() }))
+        Some(Self { schema: schema.clone(), table, by_id: BTreeMap::new() })
+    }
+
+    fn has_types_of(&self, columns: &[ArrayRef]) -> bool {
+        let own = self.schema.fields().iter().map(|field| field.data_type());
+        own.eq(columns.iter().map(Array::data_type))
     }
 }
 

@@ -5,10 +5,11 @@
 
 use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::Result;
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 
 use super::{ChangelogJoin, Transitions};
 use crate::operator::Output;
+use crate::operator::failures::OnFailure;
 use crate::operator::join::probe::match_counts::MatchCounts;
 use crate::operator::join::probe::shape::JoinShape;
 use crate::operator::join::store::side::{InputRows, SideStore};
@@ -73,6 +74,20 @@ fn rebuild(counts: &mut MatchCounts, sides: &[SideStore; 2], shape: &JoinShape) 
 }
 
 impl ChangelogJoin {
+    /// Sets aside the rows whose operands cannot be computed. A counting join forms no pairs that
+    /// could fail instead.
+    pub(super) fn screen(
+        &self,
+        side: usize,
+        batch: Batch,
+        out: &mut Output,
+    ) -> Result<Option<Batch>> {
+        let counting = self.counting.as_ref().filter(|_| out.failures.policy != OnFailure::Fail);
+        let Some(Counting { counts, .. }) = counting else { return Ok(Some(batch)) };
+        let rest = out.failures.evaluate(batch, |batch| counts.screen(side, batch.rows()))?;
+        Ok(rest.map(|(batch, ())| batch))
+    }
+
     /// Prepares the index for rows that are about to be added. An empty index knows no masks, so
     /// the first rows after a restore or after rows were dropped rebuild it.
     pub(super) fn prepare_counts(&mut self, side: usize, incoming: &InputRows) -> Result<()> {

@@ -369,6 +369,7 @@ impl Operator for ChangelogJoin {
         out: &mut Output,
     ) -> Result<()> {
         self.now = now;
+        let Some(batch) = self.screen(port, batch, out)? else { return Ok(()) };
         if self.backlog.push(port, batch) {
             self.begin(out)?;
         }

@@ -12,6 +12,7 @@ use rainstorm_core::memory::generated;
 use rainstorm_core::{Error, Result, work};
 
 use super::comparison::{Comparison, NullMask, is_plain};
+use crate::operator::failures::can_fail;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 
@@ -105,6 +106,12 @@ impl MatchCounts {
         let key_fields = keys[LEFT].iter().map(field).collect::<Option<_>>()?;
         let (masks, cases) = Default::default();
         Some(Self { comparison, keys, key_fields, equal_nulls, masks, cases })
+    }
+
+    /// Evaluates the operands that can fail, before the rows change any state.
+    pub(crate) fn screen(&self, side: usize, rows: &RecordBatch) -> Result<()> {
+        let mut operands = self.comparison.operands[side].iter().filter(|it| can_fail(it));
+        operands.try_for_each(|operand| evaluate(operand, rows).map(drop))
     }
 
     /// Removes all rows and masks.
