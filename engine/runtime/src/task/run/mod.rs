@@ -7,18 +7,18 @@ mod flush_timer;
 mod lookups;
 mod patience;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rainstorm_core::batch::Batch;
-use rainstorm_core::graph::SideOutput;
+use rainstorm_core::graph::{JobGraph, SideOutput, Stage};
 use rainstorm_core::hash::key_groups_of;
 use rainstorm_core::memory::{MemoryBudget, MemoryUsage};
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
-use rainstorm_core::{Epoch, Error, Result};
+use rainstorm_core::{Epoch, Error, OperatorId, Result};
 use tokio::sync::{mpsc, watch};
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
@@ -185,7 +185,7 @@ impl Running {
             state_ttl: graph.settings.state_ttl,
         };
         let clock = Arc::clone(&task.connectors.clock);
-        let unmatched = task.graph.receivers_of_unmatched();
+        let unmatched = receivers_of_unmatched(&graph, stage, sources);
         let mut chain = Chain::build_expecting(
             &stage.chain,
             &context,
@@ -441,6 +441,18 @@ impl Running {
         let unwritable = self.output.take_dead_letters(self.clock.now_ms());
         self.dead_letters.send(SideOutput::Unwritable, unwritable).await
     }
+}
+
+/// Returns the operators that may get the retraction of a row that they have not seen. A ticked source
+/// emits all rows first, so its receivers need no state to recognize such retractions.
+fn receivers_of_unmatched(
+    graph: &JobGraph,
+    stage: &Stage,
+    sources: &LocalSources,
+) -> BTreeSet<OperatorId> {
+    let feeding = graph.sources_of(stage.id);
+    let is_complete = feeding.iter().all(|it| !it.emits_changes() || sources.is_ticked(it));
+    if is_complete { BTreeSet::new() } else { graph.receivers_of_unmatched() }
 }
 
 async fn sleep_until(clock: &ClockRef, deadline: Option<Instant>) {
