@@ -40,6 +40,9 @@ pub enum SqlErrorCode {
     Cancelled,
     /// The user's role does not allow the statement.
     PermissionDenied,
+    /// An INSERT leaves out a column that is NOT NULL. Users see it as an invalid statement.
+    #[doc(hidden)]
+    MissingValue,
 }
 
 impl SqlErrorCode {
@@ -57,7 +60,7 @@ impl SqlErrorCode {
             Self::Unsupported => "unsupported",
             Self::InvalidOption => "invalid_option",
             Self::InvalidSetting => "invalid_setting",
-            Self::InvalidStatement => "invalid_statement",
+            Self::InvalidStatement | Self::MissingValue => "invalid_statement",
             Self::Exists => "exists",
             Self::Internal => "internal",
             Self::Cancelled => "cancelled",

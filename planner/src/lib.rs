@@ -81,6 +81,8 @@ pub mod types;
 pub mod user;
 mod visit;
 mod walk;
+#[doc(hidden)]
+pub mod write;
 
 pub use explain::annotated_graph;
 pub use planner::Planner;

@@ -16,6 +16,7 @@ use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::settings::ReadSettings;
 use crate::statement::SecretCommand;
 use crate::user::UserCommand;
+use crate::write::WritePlan;
 
 /// The variable that tells one run of a script from all others. It is part of the directories that
 /// CREATE TABLE AS chooses, so a run that is planned again must have the same value. An empty value
@@ -106,6 +107,9 @@ pub enum Step {
     /// Deletes the directory of a table that DROP TABLE … PURGE has removed.
     #[doc(hidden)]
     Purge(Purge),
+    /// An INSERT, UPDATE or DELETE that the master commits itself.
+    #[doc(hidden)]
+    Write(Box<WritePlan>),
     /// A change to the job of a materialized view, which the master makes.
     View(ViewStep),
     /// SUBSCRIBE, which the master answers.

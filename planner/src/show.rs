@@ -107,8 +107,11 @@ pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<Record
 
 /// Describes a table's columns.
 pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
+    let defaults = table.defaults();
     let extras = |column: &Column| match &column.kind {
-        ColumnKind::Physical => String::new(),
+        ColumnKind::Physical => {
+            defaults.get(&column.name).map(|sql| format!("DEFAULT {sql}")).unwrap_or_default()
+        }
         ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };
@@ -151,9 +154,13 @@ impl Relation {
     pub(crate) fn to_sql_in(&self, session: Semantics) -> String {
         match self.kind() {
             RelationKind::MaterializedView(view) => view.to_sql(),
-            RelationKind::Table(table) if table.dialect() != session.dialect => {
+            RelationKind::Table(table) => {
                 let mut table = (**table).clone();
-                table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
+                table.set_indexes(&[]);
+                table.set_mutable(false);
+                if table.dialect() != session.dialect {
+                    table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
+                }
                 table.to_sql()
             }
             RelationKind::View(view) if view.pin() != Pin::of(session) => {
@@ -161,7 +168,7 @@ impl Relation {
                 view.pin().attach(&mut query);
                 ViewDefinition { query: query.into(), ..(**view).clone() }.to_sql()
             }
-            _ => self.to_sql(),
+            RelationKind::View(view) => view.to_sql(),
         }
     }
 }
@@ -185,13 +192,16 @@ impl TableDefinition {
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {
-        let mut lines: Vec<String> = self.columns.iter().map(column_sql).collect();
+        let defaults = self.defaults();
+        let mut lines: Vec<String> =
+            self.columns.iter().map(|it| column_sql(it, defaults.get(&it.name))).collect();
         if let Some((_, expr)) = &self.watermark {
             let path: Vec<_> = self.event_time_path().into_iter().map(identifier_sql).collect();
             lines.push(format!("WATERMARK FOR {} AS {}", path.join("."), expression_sql(expr)));
         }
         if !self.primary_key.is_empty() {
-            lines.push(format!("PRIMARY KEY ({}) NOT ENFORCED", names_sql(&self.primary_key)));
+            let enforcement = if self.has_enforced_key() { "" } else { " NOT ENFORCED" };
+            lines.push(format!("PRIMARY KEY ({}){enforcement}", names_sql(&self.primary_key)));
         }
         let mut sql = format!(
             "CREATE {}TABLE {} (\n  {}\n)",
@@ -206,7 +216,7 @@ impl TableDefinition {
             let _ = write!(sql, "\nPARTITIONED BY ({})", names_sql(&self.partitioned_by));
         }
         let connector = std::iter::once(("connector", self.connector.as_str()));
-        let others = self.options.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let others = self.printed_options().map(|(key, value)| (key.as_str(), value.as_str()));
         let options: Vec<String> = connector
             .chain(others)
             .map(|(key, value)| format!("{} = {}", text_sql(key), text_sql(value)))
@@ -216,7 +226,7 @@ impl TableDefinition {
     }
 }
 
-fn column_sql(column: &Column) -> String {
+fn column_sql(column: &Column, default: Option<&String>) -> String {
     let name = identifier_sql(&column.name);
     let typed =
         format!("{name} {}{}", column.declared, if column.nullable { "" } else { " NOT NULL" });
@@ -225,6 +235,9 @@ fn column_sql(column: &Column) -> String {
         ColumnKind::Physical => typed,
         ColumnKind::Metadata(metadata) => format!("{typed} {}", metadata_sql(metadata)),
     };
+    if let Some(default) = default {
+        let _ = write!(sql, " DEFAULT {default}");
+    }
     if let Some(comment) = &column.comment {
         let _ = write!(sql, " COMMENT {}", text_sql(comment));
     }

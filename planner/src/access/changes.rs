@@ -11,7 +11,7 @@ use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
 use crate::session::Session;
-use crate::statement::{Statement, TableCommand, ViewCommand};
+use crate::statement::{Statement, TableCommand, TableOption, ViewCommand};
 use crate::user::User;
 
 impl<'a> Rights<'a> {
@@ -82,10 +82,16 @@ pub(super) fn stored(
     let parsed = parse_script(&format!("{};\nRESET", sql.unwrap_or_default())).unwrap_or_default();
     let is_faithful = |statement: &Statement| match (statement, relation) {
         (Statement::CreateTable(create), Some(Relation::Table(table))) => {
-            let options = create.options.iter().map(|it| (it.key.as_str(), &it.value));
-            let own = table.options.iter().map(|(key, value)| (key.as_str(), value));
+            let options = create.options.iter().filter(|it| !it.is_constraint());
+            let options = options.map(|it| (it.key.as_str(), &it.value));
+            let defaults = table.defaults();
+            let own = table.printed_options().map(|(key, value)| (key.as_str(), value));
+            let is_same = |it: &TableOption| {
+                it.defaulted_column().is_none_or(|column| defaults.get(column) == Some(&it.value))
+            };
             options.eq([("connector", &table.connector)].into_iter().chain(own))
                 && create.columns.len() == table.columns.len()
+                && create.options.iter().all(is_same)
                 && create.like.is_none()
                 && check_columns(&create.columns, create.watermark.as_ref()).is_ok()
         }

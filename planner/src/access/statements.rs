@@ -13,7 +13,7 @@ use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
-    Show, Statement, TableCommand, ViewCommand,
+    Show, Statement, TableCommand, Verb, ViewCommand, Write,
 };
 use crate::user::{Role, UserCommand};
 
@@ -126,6 +126,19 @@ impl Rights<'_> {
         check_tables(&**source)
     }
 
+    fn check_write(self, write: &Write) -> Checked {
+        let Write { verb, with, table, alias: _, assignments, from, filter, returning } = write;
+        self.check_owns(table)?;
+        if let Verb::Insert(insert, _) = verb {
+            self.check_insert(insert)?;
+        }
+        check_tables(with)?;
+        check_tables(assignments)?;
+        check_tables(from)?;
+        check_tables(filter)?;
+        check_tables(returning)
+    }
+
     fn check_table_command(self, command: &TableCommand) -> Checked {
         match command {
             TableCommand::CreateAs { table, query, order: _ } => {
@@ -148,6 +161,7 @@ impl Rights<'_> {
                 | MaintenanceClause::Repair => self.check_owns(&table.name),
             },
             TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
+            TableCommand::Write(write) => self.check_write(write),
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }
     }
@@ -184,7 +198,8 @@ impl Rights<'_> {
     /// Checks the options that a table has, except those in `kept`.
     fn check_options_of(self, name: &Ident, kept: &[&str]) -> Checked {
         let Some(table) = self.session.table(&name.value) else { return Ok(()) };
-        let mut options = table.options.iter().filter(|(key, _)| !kept.contains(&key.as_str()));
+        let options = table.plain_options();
+        let mut options = options.iter().filter(|(key, _)| !kept.contains(&key.as_str()));
         check_option("connector", &table.connector, name.span)?;
         options.try_for_each(|(key, value)| check_option(key, value, name.span))
     }

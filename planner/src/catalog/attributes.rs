@@ -110,6 +110,11 @@ impl TableDefinition {
         options
     }
 
+    /// Returns the options of its CREATE TABLE, in which the key and the defaults have their own syntax.
+    pub(crate) fn printed_options(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.options.iter().filter(|(key, _)| ![ENFORCED_KEY, DEFAULTS].contains(&key.as_str()))
+    }
+
     /// Names a feature of the table or view that release 0.2 cannot read, if it has any.
     #[doc(hidden)]
     #[must_use]

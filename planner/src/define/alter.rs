@@ -10,12 +10,14 @@ use sqlparser::tokenizer::Span;
 
 use super::log::check_reads_log;
 use super::{Definer, is_own, layer, relation_exists};
-use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
+use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition, is_attribute};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::pin::Pin;
 use crate::query::view_schema;
 use crate::session::Session;
-use crate::statement::{Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable};
+use crate::statement::{
+    Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
+};
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)
@@ -36,6 +38,13 @@ impl Definer<'_> {
             _ => self.redefined(session, table, alteration, span)?,
         });
         check_reads_log(&altered, table, span)?;
+        if (altered.has_enforced_key(), altered.defaults())
+            != (table.has_enforced_key(), table.defaults())
+        {
+            let message =
+                format!("table '{}' would lose its enforced key or its defaults", table.name);
+            return Err(invalid(span, message).with_help("they need the files that it has").into());
+        }
         let mut after = session.clone();
         layer(&mut after, table.temporary)
             .replace_relation(&table.name, Relation::Table(Arc::clone(&altered)));
@@ -189,7 +198,9 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
 }
 
 fn check_changeable(key: &str, span: Span) -> Result<(), SqlError> {
-    if !["connector", DIALECT].contains(&key) {
+    let option =
+        TableOption { key: key.to_owned(), value: String::new(), key_span: span, value_span: span };
+    if !["connector", DIALECT].contains(&key) && !option.is_constraint() && !is_attribute(key) {
         return Ok(());
     }
     let message = format!("ALTER TABLE cannot change the option '{key}'");

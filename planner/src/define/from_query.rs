@@ -69,6 +69,11 @@ impl Definer<'_> {
         }
         let columns = selected.iter().map(|column| column.name.clone()).collect();
         create.columns.extend(ordered(selected, order)?);
+        let names_place = create.options.iter().any(|it| it.key == "connector" || it.key == "path");
+        if create.enforced_key().is_some() && !names_place {
+            add_missing(&mut create, &UPSERTS);
+            add_missing(&mut create, &[(ALLOW_EMPTY, "true")]);
+        }
         let created = self.create_placed(session, create, run_id)?;
         Ok(TableFromQuery { columns, ..created })
     }

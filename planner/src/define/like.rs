@@ -43,6 +43,10 @@ pub(super) fn template(
         return Err(error.with_help("use CREATE TABLE … AS SELECT").into());
     }
     let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
+    if copy.name != table.name {
+        // An index has a name of its own.
+        copy.set_indexes(&[]);
+    }
     check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);
     if table.dialect() != context.semantics().dialect {
@@ -100,8 +104,13 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
         table.watermark = None;
     }
     if excludes(LikeFeature::Options) {
+        let (is_enforced, defaults) = (table.has_enforced_key(), table.defaults());
         table.connector.clear();
         table.options.retain(|key, _| key == DIALECT);
+        table.set_enforced_key(is_enforced);
+        for (column, sql) in defaults {
+            table.set_default(&column, Some(sql));
+        }
     }
 }
 

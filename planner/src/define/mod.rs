@@ -1,6 +1,7 @@
 //! Applies CREATE, ALTER and DROP to a session's catalogs.
 
 mod alter;
+mod constraints;
 mod dependents;
 mod file;
 mod from_query;

@@ -53,6 +53,7 @@ impl Definer<'_> {
             let CreateTable { name, options, columns, .. } = create;
             check_options(&table, options, columns, name.span)?;
         }
+        self.set_constraints(context, &mut table, create)?;
         Ok(table)
     }
 

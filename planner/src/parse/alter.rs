@@ -156,6 +156,13 @@ impl StatementParser<'_> {
             let help = "columns are added at the end";
             return Err(self.refusal("ALTER TABLE … ADD with FIRST or AFTER", help));
         }
+        if let Some(default) =
+            elements.constraints.iter().find(|it| it.defaulted_column().is_some())
+        {
+            let error =
+                unsupported(default.key_span, "ALTER TABLE … ADD with DEFAULT is not supported");
+            return Err(error.with_help("add the column without it, and fill it with UPDATE"));
+        }
         if elements.primary_key.is_empty() { Ok(()) } else { Err(key) }
     }
 

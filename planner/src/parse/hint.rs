@@ -15,7 +15,7 @@ use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, TABLE};
 use crate::settings::parse_duration;
-use crate::statement::{Statement, TableCommand, TableOption, ViewCommand};
+use crate::statement::{Statement, TableCommand, TableOption, Verb, ViewCommand, Write};
 use crate::visit::visit_mut;
 
 const STATE_TTL: &str = "STATE_TTL";
@@ -195,12 +195,28 @@ impl Attachment {
                 TableCommand::CreateAs { query, .. } | TableCommand::Copy { query, .. } => {
                     self.visit(query.as_mut())
                 }
+                TableCommand::Write(write) => self.write(write),
                 TableCommand::Alter(..)
                 | TableCommand::Maintain(..)
                 | TableCommand::Purge { .. } => Ok(()),
             },
             _ => Ok(()),
         }
+    }
+
+    fn write(&mut self, write: &mut Write) -> Result<(), SqlError> {
+        self.visit(&mut write.with)?;
+        if let Verb::Insert(insert, _) = &mut write.verb {
+            self.visit(insert.source.as_mut())?;
+        }
+        if let Some(option) = self.behind(write.table.span)?.first() {
+            let message = "a hint on the table that this statement changes is not supported";
+            return Err(SqlError::at(SqlErrorCode::Unsupported, option.key_span, message));
+        }
+        self.visit(&mut write.assignments)?;
+        self.visit(&mut write.from)?;
+        self.visit(&mut write.filter)?;
+        self.visit(&mut write.returning)
     }
 
     fn visit(&mut self, query: &mut impl VisitMut) -> Result<(), SqlError> {

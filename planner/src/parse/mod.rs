@@ -35,6 +35,7 @@ mod tokens;
 pub(crate) mod tree;
 mod types;
 mod user;
+mod write;
 
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
@@ -55,6 +56,7 @@ pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;
 pub(crate) use tree::{call, cast, custom_type, named_type};
 pub(crate) use types::{FlinkTypePlanner, type_from_text};
+pub(crate) use write::write_verb;
 
 /// Parses a script.
 ///
@@ -157,31 +159,13 @@ fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
 
 /// Statements whose first word is known but that are not supported.
 const UNSUPPORTED: &[&str] = &[
-    "ALTER", "ANALYZE", "CALL", "COMMIT", "DELETE", "GRANT", "LOAD", "MERGE", "REVOKE", "ROLLBACK",
-    "START", "UNLOAD", "UPDATE",
+    "ALTER", "ANALYZE", "CALL", "COMMIT", "GRANT", "LOAD", "MERGE", "REVOKE", "ROLLBACK", "START",
+    "UNLOAD",
 ];
 
 /// Statements' first words, for suggestions.
-const FIRST_WORDS: &[&str] = &[
-    "ALTER",
-    "BEGIN",
-    "COPY",
-    "CREATE",
-    "DESCRIBE",
-    "DROP",
-    "EXECUTE",
-    "EXPLAIN",
-    "INSERT",
-    "RESET",
-    "SELECT",
-    "SET",
-    "SHOW",
-    "STOP",
-    "SUBSCRIBE",
-    "TRUNCATE",
-    "VALUES",
-    "WITH",
-];
+const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH INSERT \
+    RESET SELECT SET SHOW STOP SUBSCRIBE TRUNCATE UPDATE VALUES WITH";
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
 struct StatementParser<'a> {
@@ -202,6 +186,7 @@ impl StatementParser<'_> {
         };
         let word = word.value.to_uppercase();
         match word.as_str() {
+            _ if self.write_follows() => return self.parse_write(),
             "SELECT" | "WITH" | "VALUES" => {
                 return Ok(Statement::Query(self.parser.parse_query()?));
             }
@@ -219,7 +204,6 @@ impl StatementParser<'_> {
             "DROP" if self.accept("TOKEN") => self.parse_drop_token(),
             "DROP" if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
             "DROP" => self.parse_drop(),
-            "INSERT" => Ok(Statement::Insert(vec![self.parse_insert()?])),
             "BEGIN" if !self.next_is("STATEMENT") => {
                 let message = "transactions are not supported";
                 Err(SqlError::at(SqlErrorCode::Unsupported, token.span, message)
@@ -256,7 +240,7 @@ impl StatementParser<'_> {
             _ => {
                 let message = format!("expected a statement, found: {}", token.token);
                 Err(SqlError::at(SqlErrorCode::Parse, token.span, message)
-                    .with_suggestion(suggest(&word, FIRST_WORDS.iter().copied())))
+                    .with_suggestion(suggest(&word, FIRST_WORDS.split(' '))))
             }
         }
     }

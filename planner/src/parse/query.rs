@@ -5,19 +5,30 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::StatementParser;
+use super::{StatementParser, snippet};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{Insert, Statement};
+use crate::statement::{Insert, Statement, TableCommand};
 
 impl StatementParser<'_> {
-    /// Parses what follows the word INSERT.
-    pub(super) fn parse_insert(&mut self) -> Result<Insert, SqlError> {
+    /// Parses what follows the word INSERT in a statement set.
+    fn parse_insert(&mut self) -> Result<Insert, SqlError> {
+        let (insert, _) = self.parse_aliased_insert()?;
+        if self.conflict_follows() || self.next_is("RETURNING") {
+            let feature = "ON CONFLICT or RETURNING in a statement set";
+            return Err(self.refusal(feature, "run the INSERT by itself"));
+        }
+        Ok(insert)
+    }
+
+    /// Parses what follows the word INSERT, to the end of its query. Also returns the table's alias.
+    pub(super) fn parse_aliased_insert(&mut self) -> Result<(Insert, Option<Ident>), SqlError> {
         let overwrite = self.accept("OVERWRITE");
         if !overwrite {
             self.expect("INTO")?;
         }
         self.accept("TABLE");
         let table = self.parse_name()?;
+        let alias = self.accept("AS").then(|| self.parser.parse_identifier()).transpose()?;
         let partition = if self.accept("PARTITION") { self.parse_partition()? } else { Vec::new() };
         let columns = if self.columns_follow() {
             self.parser.next_token();
@@ -37,9 +48,14 @@ impl StatementParser<'_> {
             let error = unsupported(span, "TABLE as a query is not supported");
             return Err(error.with_help("write SELECT * FROM the table"));
         }
-        let source = self.parser.parse_query()?;
+        let source = if self.parser.parse_keywords(&[Keyword::DEFAULT, Keyword::VALUES]) {
+            // Name resolution fills a row without values.
+            snippet::one_row(Vec::new())
+        } else {
+            self.parser.parse_query()?
+        };
         let options = Vec::new();
-        Ok(Insert { table, options, columns, partition, overwrite, source })
+        Ok((Insert { table, options, columns, partition, overwrite, source }, alias))
     }
 
     pub(super) fn parse_partition(&mut self) -> Result<Vec<(Ident, Expr)>, SqlError> {
@@ -63,8 +79,8 @@ impl StatementParser<'_> {
 
     /// Parses what follows EXECUTE or BEGIN: the INSERTs of a statement set up to its END.
     pub(super) fn parse_statement_set(&mut self, first: &str) -> Result<Statement, SqlError> {
-        if first == "EXECUTE" && self.accept("INSERT") {
-            return Ok(Statement::Insert(vec![self.parse_insert()?]));
+        if first == "EXECUTE" && self.write_follows() {
+            return self.parse_write();
         }
         if first == "EXECUTE" && ["SELECT", "WITH", "VALUES"].iter().any(|it| self.next_is(it)) {
             return Ok(Statement::Query(self.parser.parse_query()?));
@@ -141,12 +157,15 @@ impl StatementParser<'_> {
             statement @ (Statement::Insert(_) | Statement::Query(_)) => {
                 Ok(explained(Box::new(statement)))
             }
+            Statement::Table(command) if matches!(*command, TableCommand::Write(_)) => {
+                Ok(explained(Box::new(Statement::Table(command))))
+            }
             _ => Err(SqlError::at(
                 SqlErrorCode::Unsupported,
                 token.span,
                 format!("EXPLAIN {} is not supported", token.token),
             )
-            .with_help("EXPLAIN takes a SELECT or an INSERT")),
+            .with_help("EXPLAIN takes a SELECT, INSERT, UPDATE or DELETE")),
         }
     }
 }

@@ -14,6 +14,15 @@ pub(crate) fn query(text: &str) -> Box<Query> {
     parser(text).parse_query().expect("our own SQL is right")
 }
 
+/// Returns `VALUES` with one row.
+pub(crate) fn one_row(values: Vec<Expr>) -> Box<Query> {
+    let mut row = query("VALUES (0)");
+    if let SetExpr::Values(rows) = &mut *row.body {
+        rows.rows[0].content = values;
+    }
+    row
+}
+
 /// Parses an expression, and substitutes `values` for `$0`, `$1` and so on, and `rows` for
 /// `VALUES (0)`.
 pub(crate) fn expression(text: &str, values: &[Expr], rows: Option<&Query>) -> Expr {

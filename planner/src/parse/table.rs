@@ -1,13 +1,14 @@
 //! Parsing of CREATE TABLE.
 
 use sqlparser::ast::{Expr, Ident};
+use sqlparser::dialect::{Dialect as _, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token, Word};
 
-use super::StatementParser;
 use super::tokens::is_word;
 use super::types::{parse_declared, parse_nullable};
+use super::{RainstormDialect, StatementParser};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Metadata, Statement, TableCommand,
@@ -20,18 +21,20 @@ pub(super) struct Elements {
     pub(super) columns: Vec<ColumnClause>,
     pub(super) watermark: Option<(Ident, Expr)>,
     pub(super) primary_key: Vec<Ident>,
+    /// The enforced key and the defaults.
+    pub(super) constraints: Vec<TableOption>,
 }
 
 /// Column constraints of other databases.
 const UNSUPPORTED: &[&str] =
-    &["AUTO_INCREMENT", "CHECK", "COLLATE", "DEFAULT", "GENERATED", "REFERENCES", "UNIQUE"];
+    &["AUTO_INCREMENT", "CHECK", "COLLATE", "GENERATED", "REFERENCES", "UNIQUE"];
 
 impl StatementParser<'_> {
     pub(super) fn parse_create_table(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
         let mode = self.parse_if_not_exists(mode);
         let name = self.parse_name()?;
         let order = self.parse_column_order()?;
-        let Elements { columns, watermark, primary_key } =
+        let Elements { columns, watermark, primary_key, constraints } =
             if order.is_empty() { self.parse_elements()? } else { Elements::default() };
         let comment = self.parse_comment()?;
         let partitioned_by = if self.accept("PARTITIONED") {
@@ -46,6 +49,7 @@ impl StatementParser<'_> {
             Vec::new()
         };
         let like = if self.accept("LIKE") { Some(self.parse_like(&mut options)?) } else { None };
+        options.extend(constraints);
         let table = CreateTable {
             name,
             mode,
@@ -148,12 +152,13 @@ impl StatementParser<'_> {
         names: Vec<Ident>,
     ) -> Result<(), SqlError> {
         let span = self.parser.get_current_token().span;
-        if !self.parser.parse_keyword(Keyword::NOT) {
-            let message = "a PRIMARY KEY must be declared NOT ENFORCED";
-            return Err(SqlError::at(SqlErrorCode::Unsupported, span, message)
-                .with_help("write PRIMARY KEY … NOT ENFORCED"));
+        if self.next_is("NOT") && !is_word(self.parser.peek_nth_token_ref(1), "NULL") {
+            self.parser.next_token();
+            self.expect("ENFORCED")?;
+        } else {
+            self.accept("ENFORCED");
+            elements.constraints.push(TableOption::enforced_key(span));
         }
-        self.expect("ENFORCED")?;
         if !elements.primary_key.is_empty() {
             let message = "a table can have only one PRIMARY KEY";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
@@ -173,14 +178,7 @@ impl StatementParser<'_> {
         let (data_type, declared) = parse_declared(&mut self.parser)?;
         let mut nullable = parse_nullable(&mut self.parser);
         let metadata = self.parse_metadata()?;
-        if self.accept("CONSTRAINT") {
-            self.parser.parse_identifier()?;
-        }
-        if self.accept("PRIMARY") {
-            self.expect("KEY")?;
-            self.set_primary_key(elements, vec![name.clone()])?;
-            nullable = false;
-        }
+        nullable &= self.parse_constraints(elements, &name)?;
         if let Some(word) = UNSUPPORTED.iter().find(|word| self.next_is(word)) {
             let span = self.parser.peek_token_ref().span;
             let message = format!("{word} in a column definition is not supported");
@@ -195,6 +193,41 @@ impl StatementParser<'_> {
         };
         elements.columns.push(ColumnClause { name, kind, comment });
         Ok(())
+    }
+
+    /// Parses the constraints of a column, in any order. Returns whether they allow NULL.
+    fn parse_constraints(
+        &mut self,
+        elements: &mut Elements,
+        name: &Ident,
+    ) -> Result<bool, SqlError> {
+        let (mut nullable, mut has_default) = (true, false);
+        loop {
+            if self.accept("CONSTRAINT") {
+                self.parser.parse_identifier()?;
+            }
+            if self.accept("PRIMARY") {
+                self.expect("KEY")?;
+                self.set_primary_key(elements, vec![name.clone()])?;
+                nullable = false;
+            } else if !has_default && self.accept("DEFAULT") {
+                elements.constraints.push(self.parse_default(name)?);
+                has_default = true;
+            } else {
+                return Ok(nullable);
+            }
+            nullable &= parse_nullable(&mut self.parser);
+        }
+    }
+
+    /// Parses what follows DEFAULT.
+    fn parse_default(&mut self, column: &Ident) -> Result<TableOption, SqlError> {
+        let keyword = self.parser.get_current_token().span;
+        let start = self.parser.peek_token_ref().span.start;
+        // NOT NULL after it is a constraint, and not an operator.
+        self.parser.parse_subexpr(RainstormDialect.prec_value(Precedence::Is))?;
+        let span = Span::new(start, self.parser.get_current_token().span.end);
+        Ok(TableOption::default_of(&column.value, self.source.slice(span), keyword, span))
     }
 
     fn parse_metadata(&mut self) -> Result<Option<Metadata>, SqlError> {

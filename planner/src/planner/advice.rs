@@ -53,6 +53,11 @@ impl Advisor {
                 TableCommand::CreateAs { query, .. } | TableCommand::Copy { query, .. } => {
                     self.examine(query);
                 }
+                TableCommand::Write(write) => {
+                    write.insert().iter().for_each(|insert| self.examine(&insert.source));
+                    self.examine(&write.assignments);
+                    self.examine(&write.filter);
+                }
                 TableCommand::Alter(_, change) if let Alteration::Add(columns, _) = &**change => {
                     self.columns(columns);
                 }

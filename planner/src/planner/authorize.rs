@@ -1,6 +1,7 @@
 //! Plans a statement with the rights of its user.
 
 use super::ScriptPlanner;
+use super::writes::is_write;
 use crate::access::{Rights, record_owners};
 use crate::error::SqlErrors;
 use crate::statement::{ParsedStatement, Statement};
@@ -26,7 +27,10 @@ impl ScriptPlanner<'_> {
         self.authorize(user, &parsed.statement)?;
         let has_owners =
             user.and_then(User::as_owner).is_some() || self.session.catalog.has_owners();
-        if !has_owners || matches!(parsed.statement, Statement::Query(_) | Statement::Insert(_)) {
+        // The first UPDATE of a table may redefine the views of others, who keep them.
+        let defines = !matches!(parsed.statement, Statement::Query(_) | Statement::Insert(_))
+            && !is_write(&parsed.statement);
+        if !has_owners || !defines {
             return self.statement(parsed);
         }
         let before = self.session.clone();

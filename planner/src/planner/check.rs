@@ -94,7 +94,9 @@ impl Checker<'_> {
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         let ParsedStatement { statement, span } = parsed;
-        if let Statement::Insert(inserts) = statement {
+        if let Statement::Insert(inserts) = statement
+            && !self.planner.needs_write(statement)
+        {
             // INSERTs are grouped into jobs later. Planning each alone finds its own warnings.
             for insert in self.planner.bind(inserts)? {
                 let place = insert.span();

@@ -5,10 +5,10 @@ use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::catalog::Relation;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::resolve::resolve_query;
 use crate::script::{Step, TimedStep};
-use crate::statement::{NameFilter, ParsedStatement, Statement};
+use crate::statement::{NameFilter, ParsedStatement, Statement, TableCommand};
 use crate::{query, show};
 
 impl ScriptPlanner<'_> {
@@ -45,8 +45,16 @@ impl ScriptPlanner<'_> {
 
     /// Plans EXPLAIN ANALYZE as a separate step.
     pub(super) fn analyze(&mut self, statement: &Statement, span: Span) -> Result<(), SqlErrors> {
+        if self.needs_write(statement) {
+            let message = "EXPLAIN ANALYZE of UPDATE, DELETE, ON CONFLICT, RETURNING or an INSERT \
+                           with an enforced key is not supported";
+            return Err(unsupported(span, message).with_help("use EXPLAIN").into());
+        }
         self.flush()?;
-        self.statement(&ParsedStatement { statement: statement.clone(), span })?;
+        self.needs_jobs = true;
+        let planned = self.statement(&ParsedStatement { statement: statement.clone(), span });
+        self.needs_jobs = false;
+        planned?;
         self.flush()?;
         match self.steps.last_mut().map(|timed| &mut timed.step) {
             Some(Step::Batch { analyzed, .. }) => *analyzed = true,
@@ -64,8 +72,13 @@ impl ScriptPlanner<'_> {
     pub(super) fn explain(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
         let context = self.context();
         let plans = match statement {
-            Statement::Insert(inserts) => {
-                query::explain_inserts(&self.session.settings, &self.bind(inserts)?)?
+            Statement::Insert(inserts) => match self.bind_write(inserts)? {
+                Some(write) => write.explain(),
+                None => query::explain_inserts(&self.session.settings, &self.bind(inserts)?)?,
+            },
+            Statement::Table(command) if let TableCommand::Write(write) = &**command => {
+                let table = query::written_table(context, write)?;
+                query::BoundWrite::bind(context, write, &table)?.explain()
             }
             Statement::Query(select) => {
                 query::explain_select(context, &resolve_query(context, select)?)?

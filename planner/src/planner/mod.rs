@@ -10,6 +10,7 @@ mod materialized;
 mod mutable;
 mod parameters;
 mod tables;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,6 +100,7 @@ impl Planner {
             let statements = parse::parse_annotated(template.text(), parse::has_bare_decimal)?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
+            run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
             let user = User::of(&script.variables);
             for (statement, has_bare_decimal) in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
@@ -166,6 +168,10 @@ struct ScriptPlanner<'a> {
     unbounded: Vec<BoundInsert>,
     /// The builds that follow the steps of the current statement.
     rebuilds: Vec<mutable::Rebuild>,
+    /// Whether the script sets `pipeline.name`. A restore must find all its jobs under their numbers.
+    is_named: bool,
+    /// Whether an INSERT is a job if it can be one, because EXPLAIN ANALYZE measures it.
+    needs_jobs: bool,
     /// The stored definitions of the views that the script builds, by their ids.
     unbuilt: BTreeMap<String, Arc<TableDefinition>>,
 }
@@ -177,6 +183,8 @@ impl<'a> ScriptPlanner<'a> {
             base_directory,
             run_id: None,
             rebuilds: Vec::new(),
+            is_named: false,
+            needs_jobs: false,
             unbuilt: BTreeMap::new(),
             session,
             steps: Vec::new(),
@@ -203,7 +211,9 @@ impl<'a> ScriptPlanner<'a> {
         let replaced = self.replaced_directory(&parsed.statement);
         let checks_itself = match &parsed.statement {
             Statement::Query(_) | Statement::Materialized(_) => true,
-            Statement::Table(command) => matches!(**command, TableCommand::Purge { .. }),
+            Statement::Table(command) => {
+                matches!(**command, TableCommand::Purge { .. } | TableCommand::Write(_))
+            }
             _ => false,
         };
         let before = (!checks_itself).then(|| self.session.catalog.clone());
@@ -226,7 +236,7 @@ impl<'a> ScriptPlanner<'a> {
             | Statement::CreateView(_)
             | Statement::CreateFunction(_)
             | Statement::Drop(_) => self.define(&parsed.statement, true),
-            Statement::Insert(inserts) => self.insert(self.bind(inserts)?),
+            Statement::Insert(inserts) => self.inserts(inserts, parsed.span),
             Statement::Table(command) => self.table_command(command, parsed.span),
             Statement::Query(select) => {
                 self.flush()?;
@@ -401,9 +411,11 @@ impl<'a> ScriptPlanner<'a> {
             return Ok(());
         }
         let inserts = std::mem::take(&mut self.pending);
-        let job = query::plan_inserts(&self.session.settings, &inserts)?;
+        let mut job = query::plan_inserts(&self.session.settings, &inserts)?;
         if !job.bounded {
             self.unbounded.extend(inserts);
+        } else if self.commits_once(&inserts) {
+            job.graph.settings.checkpoint_interval = None;
         }
         self.push(Step::Job(Box::new(job)));
         Ok(())

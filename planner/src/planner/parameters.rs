@@ -11,17 +11,18 @@ use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};
 use crate::bind::bind_query;
-use crate::parse;
 use crate::resolve::resolve_with_parameters;
 use crate::script::Script;
 use crate::session::{QueryContext, Session};
-use crate::statement::{Insert, Statement};
+use crate::statement::{Insert, Statement, TableCommand, Write, is_default};
 use crate::user::User;
+use crate::visit::change_expressions;
+use crate::{parse, query};
 
 type Types = BTreeMap<usize, DataType>;
 
 impl Planner {
-    /// Returns the types of the parameters of a query or an INSERT, by their numbers. A parameter
+    /// Returns the types of the parameters of a query or a write, by their numbers. A parameter
     /// is left out if nothing determines its type, or if the statement is invalid: planning it with
     /// values reports that.
     #[must_use]
@@ -40,16 +41,48 @@ impl Planner {
 fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Types) {
     match statement {
         Statement::Query(query) => of_query(context, query, types),
-        Statement::Insert(inserts) => {
-            for insert in inserts {
-                of_target(context, insert, types);
-                of_query(context, &insert.source, types);
-            }
+        Statement::Insert(inserts) => inserts.iter().for_each(|it| of_insert(context, it, types)),
+        Statement::Table(command) if let TableCommand::Write(write) = &**command => {
+            write.insert().iter().for_each(|insert| of_insert(context, insert, types));
+            of_write(context, write, types);
         }
         Statement::Explain(inner) | Statement::Analyze(inner) => {
             of_statement(context, inner, types);
         }
         _ => {}
+    }
+}
+
+fn of_insert(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
+    of_target(context, insert, types);
+    let mut source = insert.source.clone();
+    change_expressions(&mut source, |expr| {
+        if is_default(expr) {
+            *expr = Expr::value(Value::Null);
+        }
+    });
+    of_query(context, &source, types);
+}
+
+/// Infers the types in SET, FROM, WHERE and RETURNING.
+fn of_write(context: QueryContext<'_>, write: &Write, types: &mut Types) {
+    let Ok(table) = query::written_table(context, write) else { return };
+    let Ok(assignments) = query::assignments(context, write, &table) else { return };
+    for (name, value) in &assignments {
+        if let Some(column) = table.physical_columns().find(|column| column.name == *name) {
+            of_assigned(value, &column.data_type, types);
+        }
+    }
+    let values = assignments.into_iter().map(|(_, value)| value);
+    of_query(context, &query::parameter_query(write, values), types);
+}
+
+/// Gives a parameter that is assigned as it is the type of its column.
+fn of_assigned(expr: &Expr, column: &DataType, types: &mut Types) {
+    if let Expr::Value(value) = expr
+        && let Value::Placeholder(name) = &value.value
+    {
+        add(types, name, column);
     }
 }
 
@@ -82,7 +115,7 @@ fn typed<'a>(node: &LogicalPlan, expr: &'a BoundExpr) -> Option<(&'a BoundExpr, 
     }
 }
 
-/// Gives a parameter that is inserted as it is the type of its column.
+/// Infers the types of the parameters that are inserted as they are.
 fn of_target(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
     let Some(table) = context.session.table(&insert.table.value) else { return };
     let schema = table.for_insert().physical_schema();
@@ -98,10 +131,8 @@ fn of_target(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
     };
     for row in rows_of(&insert.source) {
         for (expr, column) in row.into_iter().zip(&columns) {
-            if let (Expr::Value(value), Some(column)) = (expr, column)
-                && let Value::Placeholder(name) = &value.value
-            {
-                add(types, name, column.data_type());
+            if let Some(column) = column {
+                of_assigned(expr, column.data_type(), types);
             }
         }
     }

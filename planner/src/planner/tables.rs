@@ -12,7 +12,7 @@ use crate::catalog::{Relation, RelationKind, TableDefinition};
 use crate::define::{self, TableFromQuery};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::infer;
-use crate::query::{self, BoundInsert};
+use crate::query::{self, BoundInsert, BoundWrite};
 use crate::resolve::resolve_query;
 use crate::script::{CreatedTable, Step};
 use crate::statement::{
@@ -37,6 +37,7 @@ impl ScriptPlanner<'_> {
             TableCommand::Maintain(table, clause) => self.maintain(table, clause, span),
             TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
             TableCommand::Purge { drop, cascades } => self.purge(drop, *cascades, span),
+            TableCommand::Write(write) => self.write(write, span),
             TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
         }
     }
@@ -117,10 +118,17 @@ impl ScriptPlanner<'_> {
             source,
         };
         // The query does not see the new table, which may hide or replace one that it reads.
-        let bound = BoundInsert::bind_into(self.context(), &insert, &table)?;
-        self.flush()?;
-        self.insert(vec![bound])?;
-        self.flush()?;
+        if table.has_enforced_key() {
+            let bound = BoundWrite::of_insert(self.context(), &insert, &table)?;
+            self.flush()?;
+            self.check_reached(create.name.span)?;
+            self.push_write(bound);
+        } else {
+            let bound = BoundInsert::bind_into(self.context(), &insert, &table)?;
+            self.flush()?;
+            self.insert(vec![bound])?;
+            self.flush()?;
+        }
         self.session = session;
         infer::note_written(&table);
         self.confirm(table, replaced, chosen_path);

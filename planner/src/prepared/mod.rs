@@ -13,6 +13,8 @@
 //! ```
 
 mod escape;
+#[doc(hidden)]
+pub mod insert;
 pub mod lookup;
 mod text;
 mod value;

@@ -79,8 +79,16 @@ impl StatementText {
     /// Returns whether it is a query, which changes nothing.
     #[must_use]
     pub fn is_query(&self) -> bool {
-        ["SELECT", "WITH", "VALUES", "SUBSCRIBE"].iter().any(|word| self.is_word(0, word))
-            || self.tokens().next() == Some(&Token::LParen)
+        let is_query =
+            ["SELECT", "WITH", "VALUES", "SUBSCRIBE"].iter().any(|it| self.is_word(0, it));
+        (is_query && self.write_verb().is_none()) || self.tokens().next() == Some(&Token::LParen)
+    }
+
+    /// Returns INSERT, UPDATE or DELETE if it is such a statement, possibly after WITH.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn write_verb(&self) -> Option<Keyword> {
+        parse::write_verb(self.tokens())
     }
 
     fn is_word(&self, index: usize, wanted: &str) -> bool {

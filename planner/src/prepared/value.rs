@@ -91,6 +91,11 @@ impl Value {
 }
 
 impl ValueType {
+    /// Finds one of these types by its name in SQL.
+    pub(super) fn named(name: &str, types: &[Self]) -> Option<Self> {
+        types.iter().copied().find(|kind| kind.name().eq_ignore_ascii_case(name))
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",

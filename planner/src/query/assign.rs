@@ -25,6 +25,7 @@ use crate::coerce::time_zones::{cast_in_zone, converts_instants};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
+use crate::resolve::{default_of, resolve_expression, written_columns};
 use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::types::{type_sql, with_declared_digits};
@@ -32,7 +33,7 @@ use crate::types::{type_sql, with_declared_digits};
 /// Matches the columns of a coerced query with the INSERT's target columns by position.
 ///
 /// Numbers are cast to any numeric type, and other values only if nothing can be lost. The
-/// remaining columns get their PARTITION value or NULL. `prepared` is the query before coercion,
+/// remaining columns get their PARTITION value, their DEFAULT or NULL. `prepared` is the query before coercion,
 /// which is closer to what the user wrote.
 ///
 /// # Errors
@@ -62,39 +63,17 @@ pub(super) fn to_table(
     for column in table.physical_columns() {
         let given = names.iter().position(|name| *name == column.name);
         let expr = if let Some(index) = given {
-            let from = plan.schema().field(index).data_type();
-            let to = &column.data_type;
-            let misfit = match SourceExprs::of(prepared, index) {
-                Some(written) => written.first_misfit(to).map_err(|(row, error)| {
-                    let text = text_of(&insert.source, row, index, names.len());
-                    is_none_of_column(&error, column, table, text, &insert.source)
-                })?,
-                None => Some(0),
-            };
-            let goes = fits(from, to) || assigns(from, to);
-            if !can_cast(from, to) || (misfit.is_some() && !goes) {
-                let text = text_of(&insert.source, misfit.unwrap_or(0), index, names.len());
-                return Err(does_not_fit(from, column, table, text, span).into());
-            }
-            let value = Expr::Column(columns[index].clone());
-            assigned(context, value, from, column, table)
-                .map_err(|error| from_datafusion(&error, span))?
+            let target = Assigned { table, column, query: &insert.source };
+            let text = |row| text_of(&insert.source, row, index, names.len());
+            to_column(context, (prepared, &plan), index, &target, &text)?
         } else if let Some((_, value)) =
             insert.partition.iter().find(|(name, _)| name.value == column.name)
         {
             let (value, from) = constant(context, value)?;
             assigned(context, value, &from, column, table)
                 .map_err(|error| from_datafusion(&error, span))?
-        } else if column.nullable {
-            let null = ScalarValue::try_from(&column.data_type)
-                .map_err(|error| from_datafusion(&error, span))?;
-            Expr::Literal(null, None)
         } else {
-            let message = format!(
-                "column '{}' of table '{}' is NOT NULL and gets no value",
-                column.name, table.name
-            );
-            return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message).into());
+            omitted(context, table, column, span)?
         };
         exprs.push(expr.alias(&column.name));
     }
@@ -102,6 +81,66 @@ pub(super) fn to_table(
         .project(exprs)
         .and_then(LogicalPlanBuilder::build)
         .map_err(|error| from_datafusion(&error, span))
+}
+
+/// A column that is assigned, and the query that computes its values.
+pub(super) struct Assigned<'a> {
+    pub(super) table: &'a TableDefinition,
+    pub(super) column: &'a Column,
+    pub(super) query: &'a Query,
+}
+
+/// Casts a column of a query, whose plans are given before and after coercion. `text` returns its
+/// expression in a row of VALUES.
+///
+/// # Errors
+/// `Type` if it cannot be assigned.
+pub(super) fn to_column<'a>(
+    context: QueryContext<'_>,
+    (prepared, plan): (&LogicalPlan, &LogicalPlan),
+    index: usize,
+    &Assigned { table, column, query }: &Assigned<'_>,
+    text: &dyn Fn(usize) -> Option<&'a SqlExpr>,
+) -> Result<Expr, SqlErrors> {
+    let (from, to) = (plan.schema().field(index).data_type(), &column.data_type);
+    let misfit = match SourceExprs::of(prepared, index) {
+        Some(written) => written
+            .first_misfit(to)
+            .map_err(|(row, error)| is_none_of_column(&error, column, table, text(row), query))?,
+        None => Some(0),
+    };
+    let goes = fits(from, to) || assigns(from, to);
+    if !can_cast(from, to) || (misfit.is_some() && !goes) {
+        return Err(
+            does_not_fit(from, column, table, text(misfit.unwrap_or(0)), query.span()).into()
+        );
+    }
+    let value = Expr::from(plan.schema().qualified_field(index));
+    assigned(context, value, from, column, table).map_err(|it| from_datafusion(&it, query.span()))
+}
+
+/// Returns the value of a column that an INSERT leaves out: its DEFAULT, or else NULL.
+///
+/// # Errors
+/// `MissingValue` if it is NOT NULL and has no DEFAULT.
+pub(super) fn omitted(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &Column,
+    span: Span,
+) -> Result<Expr, SqlErrors> {
+    let place = |error| from_datafusion(&error, span);
+    if let Some(default) = default_of(context, table, &column.name)? {
+        let (value, from) =
+            constant(context, &resolve_expression(context, &default, &Schema::empty())?)?;
+        return assigned(context, value, &from, column, table).map_err(place);
+    }
+    if column.nullable {
+        return Ok(Expr::Literal(ScalarValue::try_from(&column.data_type).map_err(place)?, None));
+    }
+    let message =
+        format!("column '{}' of table '{}' is NOT NULL and gets no value", column.name, table.name);
+    Err(SqlError::at(SqlErrorCode::MissingValue, span, message).into())
 }
 
 /// Converts the columns that an INSERT assigns to those of its [sink](TableDefinition::for_sink):
@@ -244,16 +283,6 @@ fn constant(context: QueryContext<'_>, value: &SqlExpr) -> Result<(Expr, DataTyp
     typed
         .map(|(value, column)| (value, column.data_type().clone()))
         .map_err(|error| from_datafusion_in(&error, value))
-}
-
-fn written_columns<'a>(table: &'a TableDefinition, insert: &'a Insert) -> Vec<&'a str> {
-    if !insert.columns.is_empty() {
-        return insert.columns.iter().map(|name| name.value.as_str()).collect();
-    }
-    let in_partition =
-        |column: &&Column| insert.partition.iter().any(|(name, _)| name.value == column.name);
-    let columns = table.physical_columns().filter(|column| !in_partition(column));
-    columns.map(|column| column.name.as_str()).collect()
 }
 
 /// Returns the expression that the query has for one of `count` columns in this row of VALUES, if

@@ -101,6 +101,13 @@ impl BoundInsert {
         table: &TableDefinition,
     ) -> Result<Self, SqlErrors> {
         let span = insert.table.span;
+        if table.has_enforced_key() {
+            let message = format!(
+                "a statement set that writes '{}', whose PRIMARY KEY is enforced, is not supported",
+                table.name
+            );
+            return Err(unsupported(span, message).with_help("run the INSERT by itself").into());
+        }
         let declared = target_of(context, insert, table);
         let table = &Arc::new(declared.for_sink().map_err(|error| error.or_at(span))?);
         let place =
@@ -112,15 +119,7 @@ impl BoundInsert {
         let reads = tables_of(&bound).map_err(place)?;
         let rejects = Rejects::of(context, &bound, Some(table)).map_err(place)?;
         let partition = assign::overwritten_partition(context, table, insert)?;
-        let assigned = |bound, engine| {
-            let bound = seal_pinned(bound, engine, context).map_err(place)?;
-            let prepared = prepare(bound, engine, context).map_err(place)?;
-            let typed = coerce(prepared.clone(), context).map_err(place)?;
-            let plan = assign::to_table(context, &prepared, typed, &declared.for_insert(), insert)?;
-            let plan = assign::to_sink(context, plan, &declared, table).map_err(place)?;
-            check_constants(&plan).map_err(place)?;
-            Ok::<_, SqlErrors>(plan)
-        };
+        let assigned = |bound, engine| assigned(context, bound, engine, insert, (&declared, table));
         let made = |rows| Self {
             table: Arc::clone(table),
             overwrite: insert.overwrite,
@@ -164,6 +163,11 @@ impl BoundInsert {
         let chosen = choose(settings.runtime_mode(), &inputs, false, stream, batch)?;
         let (Planned::Stream(insert) | Planned::Batch(insert)) = chosen;
         Ok(insert)
+    }
+
+    /// Returns the target table.
+    pub(crate) fn table(&self) -> &TableDefinition {
+        &self.table
     }
 
     /// Returns the name of the target table.
@@ -222,8 +226,28 @@ impl BoundInsert {
     }
 }
 
+/// Analyzes the bound query of an INSERT, and converts its columns to those of the table's sink.
+pub(super) fn assigned(
+    context: QueryContext<'_>,
+    bound: LogicalPlan,
+    engine: Engine,
+    insert: &Insert,
+    (declared, sink): (&TableDefinition, &TableDefinition),
+) -> Result<LogicalPlan, SqlErrors> {
+    let place = |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);
+    let bound = seal_pinned(bound, engine, context).map_err(place)?;
+    let prepared = prepare(bound, engine, context).map_err(place)?;
+    let typed = coerce(prepared.clone(), context).map_err(place)?;
+    let plan = assign::to_table(context, &prepared, typed, &declared.for_insert(), insert)?;
+    let plan = assign::to_sink(context, plan, declared, sink).map_err(place)?;
+    check_constants(&plan).map_err(place)?;
+    Ok(plan)
+}
+
 /// Separates LIMIT and OFFSET from a query, unless its rows must be sorted first.
-fn limited(plan: LogicalPlan) -> Result<(LogicalPlan, Option<LimitSpec>), DataFusionError> {
+pub(super) fn limited(
+    plan: LogicalPlan,
+) -> Result<(LogicalPlan, Option<LimitSpec>), DataFusionError> {
     if !matches!(plan, LogicalPlan::Limit(_)) {
         return Ok((plan, None));
     }

@@ -12,6 +12,7 @@ mod output;
 mod recent;
 mod system;
 mod time_predicates;
+mod write;
 mod written;
 
 use std::sync::Arc;
@@ -31,6 +32,9 @@ pub(crate) use self::maintenance::plan_maintenance;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
 pub(crate) use self::system::functions;
+pub(crate) use self::write::{
+    BoundWrite, assignments, check_default, is_writable, parameter_query, written_table,
+};
 use crate::analyzer::analyze;
 use crate::bind::{bind_query, bind_view};
 use crate::catalog::ViewDefinition;

@@ -4,6 +4,7 @@
 //! gives names their declared spelling, inlines SQL functions and rewrites syntax that DataFusion
 //! cannot bind. Names that it cannot check are left for binding to report.
 
+mod defaults;
 mod desugar;
 mod expanded_size;
 mod expression;
@@ -25,6 +26,7 @@ use sqlparser::ast::{
     SelectItemQualifiedWildcardKind, SetExpr, Values, Visit, VisitMut,
 };
 
+pub(crate) use self::defaults::{default_of, fill_default, parse_default, written_columns};
 pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
@@ -77,11 +79,27 @@ pub(crate) fn resolve_insert(
     let mut resolver = Resolver::over(context, &*insert.source);
     let mut node = insert.clone();
     resolver.insert_target(&mut node);
+    let table = context.session.table(&node.table.value);
+    if let Some(table) = table {
+        defaults::fill_values(context, table, &mut node)?;
+    }
     resolver.query(&mut node.source, None);
-    if let Some(table) = context.session.table(&node.table.value) {
+    if let Some(table) = table {
         infer::note_written(&table.with_options(&node.options));
     }
     resolver.finish(node)
+}
+
+/// Refuses aggregate and window functions in a clause, except within its subqueries.
+///
+/// # Errors
+/// One for each call.
+pub(crate) fn check_no_aggregates(
+    context: QueryContext<'_>,
+    node: &impl Visit,
+    clause: &str,
+) -> Result<(), SqlErrors> {
+    SqlErrors::check(unsupported::misplaced_aggregates(node, clause, context.functions))
 }
 
 /// Resolves the names of an expression over the columns of a schema.

@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 
 use rainstorm_functions::Registry;
 use sqlparser::ast::{
-    Expr, Fetch, LimitClause, Query, Select, SelectItem, Spanned, TableFactor, TopQuantity, Value,
-    ValueWithSpan, Visit, Visitor,
+    Expr, Fetch, LimitClause, Query, Select, SelectItem, SetExpr, Spanned, TableFactor,
+    TopQuantity, Value, ValueWithSpan, Visit, Visitor,
 };
 use sqlparser::tokenizer::Span;
 
@@ -120,6 +120,10 @@ impl Visitor for Refusals {
                     self.add(count.span(), &format!("a subquery in {clause}"));
                 }
             }
+        }
+        if let SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) = &*query.body {
+            let help = "run it by itself; RETURNING shows its rows";
+            self.add_with_help(query.span(), "INSERT, UPDATE or DELETE inside a query", help);
         }
         if !query.locks.is_empty() || query.for_clause.is_some() {
             self.add(query.body.span(), "SELECT … FOR");

@@ -91,6 +91,8 @@ impl CreateTable {
     /// Returns the options in WITH.
     pub(crate) fn with_options(&self) -> impl Iterator<Item = &TableOption> {
         let keys = LikeFeature::EACH.map(LikeFeature::key);
-        self.options.iter().filter(move |option| !keys.contains(&option.key))
+        self.options
+            .iter()
+            .filter(move |option| !keys.contains(&option.key) && !option.is_constraint())
     }
 }

@@ -2,6 +2,7 @@
 
 mod like;
 mod materialized;
+mod write;
 
 use arrow::datatypes::DataType;
 use sqlparser::ast::{Expr, Ident, Query};
@@ -11,6 +12,9 @@ pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
 pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
+#[doc(hidden)]
+pub use self::write::Write;
+pub(crate) use self::write::{OnConflict, Verb, is_default, is_plain_values};
 use crate::user::UserCommand;
 
 /// Flink's name for the only catalog.
@@ -110,6 +114,9 @@ pub enum TableCommand {
         /// CASCADE.
         cascades: bool,
     },
+    /// UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
+    #[doc(hidden)]
+    Write(Box<Write>),
     /// COPY … TO.
     Copy {
         /// The query, which selects from the table in `COPY table TO`.

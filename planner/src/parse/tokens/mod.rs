@@ -1,6 +1,7 @@
 //! Flink's syntax that is recognised on tokens, because sqlparser has no hook for it.
 
 mod as_of;
+mod conflict;
 mod decimal;
 mod pattern;
 mod qualified;
@@ -16,7 +17,8 @@ pub(super) use self::values::with_parenthesized_values;
 use crate::error::SqlError;
 
 /// Removes the tokens that change nothing: the catalog, database or schema in front of a name,
-/// and LATERAL in front of UNNEST. ASOF joins and patterns get the form that sqlparser knows.
+/// and LATERAL in front of UNNEST. ASOF joins, patterns and ON CONFLICT get a form that sqlparser
+/// can parse.
 ///
 /// # Errors
 /// If a name would mean something else without its database, or an ASOF join is malformed.
@@ -30,7 +32,7 @@ pub(super) fn without_redundant(
             kept.push(token);
         }
     }
-    as_of::rewrite(pattern::rewrite(kept))
+    as_of::rewrite(pattern::rewrite(conflict::separate(kept)))
 }
 
 /// Returns a keyword.

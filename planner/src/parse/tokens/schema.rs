@@ -12,7 +12,7 @@ use super::{is_name, is_word};
 const DATABASE: &str = "rainstorm";
 const SCHEMA: &str = "public";
 /// The words, besides FROM, that the name of a table follows.
-const BEFORE_TABLE: [&str; 11] = [
+const BEFORE_TABLE: [&str; 14] = [
     "JOIN",
     "TABLE",
     "VIEW",
@@ -24,10 +24,23 @@ const BEFORE_TABLE: [&str; 11] = [
     "SUBSCRIBE",
     "COPY",
     "TRUNCATE",
+    "UPDATE",
+    "ONLY",
+    "USING",
 ];
 /// The words after which a comma no longer separates tables.
-const AFTER_FROM: [&str; 8] =
-    ["WHERE", "BY", "HAVING", "WINDOW", "QUALIFY", "LIMIT", "OFFSET", "FETCH"];
+const AFTER_FROM: [&str; 10] = [
+    "RETURNING",
+    "CONFLICT",
+    "WHERE",
+    "BY",
+    "HAVING",
+    "WINDOW",
+    "QUALIFY",
+    "LIMIT",
+    "OFFSET",
+    "FETCH",
+];
 
 /// Returns the number of tokens of each qualifier, by the position of its first.
 pub(super) fn qualifiers(tokens: &[TokenWithSpan]) -> BTreeMap<usize, usize> {

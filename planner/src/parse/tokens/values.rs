@@ -5,7 +5,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::is_word;
 
 /// The words that end a list of rows.
-const ENDS: &[&str] = &["EXCEPT", "FETCH", "INTERSECT", "LIMIT", "OFFSET", "ORDER", "UNION"];
+const ENDS: &[&str] =
+    &["EXCEPT", "FETCH", "INTERSECT", "LIMIT", "OFFSET", "ORDER", "RETURNING", "UNION"];
 
 /// Puts each bare value after VALUES in parentheses. Returns `None` if there is none.
 ///

@@ -1,0 +1,101 @@
+//! Plans the statements that change rows, and decides whether an INSERT is a job.
+
+use std::sync::Arc;
+
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use crate::catalog::TableDefinition;
+use crate::error::SqlErrors;
+use crate::query::{self, BoundInsert, BoundWrite};
+use crate::script::Step;
+use crate::settings::{Settings, TimelineUse};
+use crate::statement::{Insert, Statement, TableCommand, Verb, Write};
+
+impl ScriptPlanner<'_> {
+    /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
+    pub(super) fn write(&mut self, write: &Write, span: Span) -> Result<(), SqlErrors> {
+        let mut table = query::written_table(self.context(), write)?;
+        self.flush()?;
+        self.check_reached(span)?;
+        if !matches!(write.verb, Verb::Insert(..)) {
+            table = self.make_mutable(&table, write.table.span)?;
+        }
+        let bound = BoundWrite::bind(self.context(), write, &table)?;
+        self.push_write(bound);
+        Ok(())
+    }
+
+    /// Plans an INSERT or a statement set.
+    pub(super) fn inserts(&mut self, inserts: &[Insert], span: Span) -> Result<(), SqlErrors> {
+        if let Some(bound) = self.bind_write(inserts)? {
+            self.flush()?;
+            // A job can run beside the unbounded ones, if it reads nothing that they write.
+            if self.unbounded.is_empty() || bound.plan.is_enforced {
+                self.check_reached(span)?;
+                self.push_write(bound);
+                return Ok(());
+            }
+        }
+        self.insert(self.bind(inserts)?)
+    }
+
+    /// Returns `None` if INSERTs are a job.
+    pub(super) fn bind_write(&self, inserts: &[Insert]) -> Result<Option<BoundWrite>, SqlErrors> {
+        let Some((insert, table)) = self.only_insert(inserts) else { return Ok(None) };
+        if table.has_enforced_key() {
+            return BoundWrite::bind(self.context(), &Write::of_insert(insert), table).map(Some);
+        }
+        let may_write = self.is_never_restored() && !self.needs_jobs;
+        Ok(may_write.then(|| BoundWrite::without_job(self.context(), insert, table)).flatten())
+    }
+
+    fn only_insert<'a>(
+        &self,
+        inserts: &'a [Insert],
+    ) -> Option<(&'a Insert, &Arc<TableDefinition>)> {
+        let [insert] = inserts else { return None };
+        Some((insert, self.session.table(&insert.table.value)?))
+    }
+
+    /// Returns whether a statement changes rows in a way that no job can.
+    pub(super) fn needs_write(&self, statement: &Statement) -> bool {
+        match statement {
+            Statement::Insert(inserts) => {
+                self.only_insert(inserts).is_some_and(|(_, table)| table.has_enforced_key())
+            }
+            other => is_write(other),
+        }
+    }
+
+    pub(super) fn push_write(&mut self, bound: BoundWrite) {
+        self.push(Step::Write(Box::new(bound.plan)));
+        if let Some(job) = bound.job {
+            self.push(Step::Job(Box::new(job)));
+        }
+    }
+
+    /// Returns whether bounded INSERTs must commit only at their end, so that they are atomic.
+    pub(super) fn commits_once(&self, inserts: &[BoundInsert]) -> bool {
+        self.is_never_restored() && inserts.iter().any(|insert| query::is_writable(insert.table()))
+    }
+
+    fn is_never_restored(&self) -> bool {
+        let settings = &self.session.settings;
+        settings.timeline() == TimelineUse::Writes
+            && settings.job_name().is_none()
+            && !self.is_named
+    }
+}
+
+/// Returns whether a statement is UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
+pub(super) fn is_write(statement: &Statement) -> bool {
+    matches!(statement, Statement::Table(command) if matches!(**command, TableCommand::Write(_)))
+}
+
+/// Returns whether a statement sets `pipeline.name`.
+pub(super) fn names_job(statement: &Statement) -> bool {
+    let Statement::Set { key, value } = statement else { return false };
+    let mut settings = Settings::default();
+    settings.set(&key.value, value).is_ok() && settings.job_name().is_some()
+}

@@ -1,0 +1,260 @@
+//! Plans the statements that the leader commits itself: UPDATE, DELETE and some INSERTs.
+//!
+//! - `source`: the rows of an INSERT
+//! - `change`: the rows that UPDATE, DELETE or ON CONFLICT DO UPDATE affects
+//! - `returning`: RETURNING
+//! - `syntax`: builds the queries of these clauses, which are then planned like any other
+
+mod change;
+mod returning;
+mod source;
+mod syntax;
+
+use std::sync::Arc;
+
+use datafusion::logical_expr::LogicalPlan;
+use rainstorm_core::connector::timeline::Definition;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use self::returning::Returning;
+use self::source::Source;
+pub(crate) use self::source::check_default;
+pub(crate) use self::syntax::{assignments, parameter_query};
+use super::mode::Planned;
+use super::{BATCH_PLAN, Explained, job_graph};
+use crate::catalog::{RelationKind, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
+use crate::explain::plan_text;
+use crate::resolve::resolve_insert;
+use crate::script::JobPlan;
+use crate::session::QueryContext;
+use crate::statement::{Insert, OnConflict, Verb, Write};
+use crate::write::{WriteKind, WritePlan};
+
+/// A planned statement.
+#[derive(Debug)]
+pub(crate) struct BoundWrite {
+    pub(crate) plan: WritePlan,
+    /// The job that returns the rows of an INSERT, if the batch engine does not.
+    pub(crate) job: Option<JobPlan>,
+    /// The analyzed queries, each with its title in EXPLAIN.
+    queries: Vec<(&'static str, LogicalPlan)>,
+}
+
+/// Returns whether a table has no connector of its own, so that the leader can change its rows.
+pub(crate) fn is_writable(table: &TableDefinition) -> bool {
+    storage_of(table).is_some()
+}
+
+fn storage_of(table: &TableDefinition) -> Option<Arc<Definition>> {
+    let is_table = !table.is_materialized_view();
+    is_table.then(|| table.managed())?.filter(|storage| !storage.is_log)
+}
+
+/// Returns the table that a statement changes.
+///
+/// # Errors
+/// If it is not a table without a connector.
+pub(crate) fn written_table(
+    context: QueryContext<'_>,
+    write: &Write,
+) -> Result<Arc<TableDefinition>, SqlErrors> {
+    let Ident { value: name, span, .. } = &write.table;
+    let Some(relation) = context.session.relation(name) else {
+        let message = format!("there is no table or view '{name}'");
+        let error = SqlError::at(SqlErrorCode::UnknownTable, *span, message);
+        return Err(error.with_suggestion(suggest(name, context.session.relation_names())).into());
+    };
+    let what = match relation.kind() {
+        RelationKind::Table(table) if is_writable(table) => return Ok(Arc::clone(table)),
+        RelationKind::Table(table) if table.is_system() => "a system table".to_owned(),
+        RelationKind::Table(table) => format!("a table with connector '{}'", table.connector),
+        other => format!("a {}", other.name()),
+    };
+    let statement = match &write.verb {
+        Verb::Insert(_, Some(_)) => "INSERT … ON CONFLICT",
+        Verb::Insert(_, None) => "INSERT … RETURNING",
+        Verb::Update => "UPDATE",
+        Verb::Delete => "DELETE",
+    };
+    let message = format!("{statement} is not supported on '{}', which is {what}", relation.name());
+    let help = "it applies to tables that were created without a connector and a path";
+    Err(unsupported(*span, message).with_help(help).into())
+}
+
+impl BoundWrite {
+    /// Plans a statement on its [table](written_table).
+    ///
+    /// # Errors
+    /// If it is invalid or not supported.
+    pub(crate) fn bind(
+        context: QueryContext<'_>,
+        write: &Write,
+        table: &TableDefinition,
+    ) -> Result<Self, SqlErrors> {
+        syntax::check_with(write, table)?;
+        let mut bound = match write.insert() {
+            Some(insert) => Self::of_insert(context, &resolve_insert(context, &insert)?, table)?,
+            None if write.verb == Verb::Update => Self::new(context, WriteKind::Update, table)?,
+            None => Self::new(context, WriteKind::Delete, table)?,
+        };
+        let has_key = !bound.plan.table.key.is_empty();
+        if let Verb::Insert(_, Some(conflict)) = &write.verb {
+            check_conflict(conflict, write, table, has_key)?;
+            bound.plan.kind = if has_key { WriteKind::Upsert } else { WriteKind::Insert };
+        }
+        let returning = Returning::resolve(context, write, table)?;
+        let mut carried = Vec::new();
+        if !write.assignments.is_empty() || write.verb == Verb::Delete {
+            let values = returning.as_ref().map_or(&[][..], |returning| &returning.carried);
+            let (change, plan) = change::plan(context, write, table, has_key, values)?;
+            let start = bound.plan.table.schema.fields().len() + change.assigned.len();
+            carried.extend_from_slice(&plan.schema().fields()[start..start + change.carried]);
+            bound.queries.push((if has_source(write) { "on conflict" } else { BATCH_PLAN }, plan));
+            bound.plan.change = Some(change);
+        }
+        if let Some(returning) = returning {
+            let planned = returning.plan(context, table, &carried)?;
+            bound.queries.push(("returning", planned.plan));
+            bound.plan.returning = Some(planned.query);
+        }
+        if let Verb::Insert(insert, None) = &write.verb
+            && write.returning.is_empty()
+        {
+            bound.plan.values = source::values_plan(context, insert, table);
+        }
+        Ok(bound)
+    }
+
+    /// Plans a resolved INSERT into a table, which need not be in the session.
+    ///
+    /// # Errors
+    /// If it is invalid or not supported.
+    pub(crate) fn of_insert(
+        context: QueryContext<'_>,
+        insert: &Insert,
+        table: &TableDefinition,
+    ) -> Result<Self, SqlErrors> {
+        let refused = |what: &str, help: &str| {
+            let message =
+                format!("{what} is not supported with an enforced PRIMARY KEY or RETURNING");
+            Err(unsupported(insert.table.span, message).with_help(help).into())
+        };
+        if !insert.options.is_empty() {
+            return refused("a hint on the table of an INSERT", "leave it out");
+        }
+        if insert.overwrite && !table.partitioned_by.is_empty() {
+            return refused("INSERT OVERWRITE of partitions", "use DELETE, and then INSERT INTO");
+        }
+        let kind = if insert.overwrite { WriteKind::Overwrite } else { WriteKind::Insert };
+        let mut bound = Self::new(context, kind, table)?;
+        match Source::bind(context, insert, table)?.plan()? {
+            Planned::Batch(batch) => {
+                bound.queries.push((BATCH_PLAN, batch.plan));
+                bound.plan.source = Some(batch.query);
+            }
+            Planned::Stream(job) => bound.job = Some(job),
+        }
+        Ok(bound)
+    }
+
+    /// Plans an INSERT that could also be a job. Returns `None` unless it is valid, and the batch
+    /// engine can compute its rows from VALUES and managed relations.
+    pub(crate) fn without_job(
+        context: QueryContext<'_>,
+        insert: &Insert,
+        table: &TableDefinition,
+    ) -> Option<Self> {
+        let mut bound = Self::new(context, WriteKind::Insert, table).ok()?;
+        if insert.overwrite || !insert.options.is_empty() {
+            return None;
+        }
+        let resolved = resolve_insert(context, insert).ok()?;
+        let source = Source::bind(context, &resolved, table).ok().filter(Source::is_managed)?;
+        let batch = source.batch().ok()?;
+        bound.queries.push((BATCH_PLAN, batch.plan));
+        bound.plan.source = Some(batch.query);
+        bound.plan.values = source::values_plan(context, insert, table);
+        Some(bound)
+    }
+
+    fn new(
+        context: QueryContext<'_>,
+        kind: WriteKind,
+        table: &TableDefinition,
+    ) -> Result<Self, SqlErrors> {
+        let storage = storage_of(table).ok_or_else(|| {
+            let message = format!("table '{}' has a connector", table.name);
+            SqlError::at(SqlErrorCode::Internal, Span::empty(), message)
+        })?;
+        let columns = table.physical_columns().enumerate();
+        let required = columns.filter(|(index, it)| !it.nullable || storage.key.contains(index));
+        let plan = WritePlan {
+            kind,
+            is_enforced: table.has_enforced_key(),
+            required: required.map(|(index, _)| index).collect(),
+            table: storage,
+            source: None,
+            change: None,
+            returning: None,
+            memory_budget_bytes: context.session.settings.job_settings().memory_budget_bytes,
+            values: None,
+        };
+        Ok(Self { plan, job: None, queries: Vec::new() })
+    }
+
+    /// Returns the sections of EXPLAIN.
+    pub(crate) fn explain(&self) -> Explained {
+        let WritePlan { kind, table, is_enforced, change, .. } = &self.plan;
+        let action = match kind {
+            WriteKind::Insert => "Insert",
+            WriteKind::Upsert if change.is_some() => "Insert or update",
+            WriteKind::Upsert => "Insert or skip",
+            WriteKind::Overwrite => "Overwrite",
+            WriteKind::Update => "Update",
+            WriteKind::Delete => "Delete",
+        };
+        let mut text = format!("{action}: {}", table.name);
+        if !table.key.is_empty() {
+            let key = if *is_enforced { "enforced key" } else { "key" };
+            text = format!("{text}; {key} [{}]", table.key_names().join(", "));
+        }
+        let queries = self.queries.iter().map(|(title, it)| ((*title).to_owned(), plan_text(it)));
+        let write = std::iter::once(("write".to_owned(), text));
+        write.chain(self.job.as_ref().map(job_graph)).chain(queries).collect()
+    }
+}
+
+fn has_source(write: &Write) -> bool {
+    matches!(write.verb, Verb::Insert(..))
+}
+
+/// Checks that ON CONFLICT names the primary key, if it names anything.
+fn check_conflict(
+    conflict: &OnConflict,
+    write: &Write,
+    table: &TableDefinition,
+    has_key: bool,
+) -> Result<(), SqlError> {
+    let OnConflict { span, columns, constraint } = conflict;
+    let (name, key) = (&table.name, &table.primary_key);
+    let invalid = |message: String| SqlError::at(SqlErrorCode::InvalidStatement, *span, message);
+    if !has_key {
+        if columns.is_empty() && constraint.is_none() && write.assignments.is_empty() {
+            return Ok(());
+        }
+        let message =
+            format!("ON CONFLICT needs a PRIMARY KEY, but table '{name}' keeps rows by none");
+        return Err(invalid(message));
+    }
+    let same = |column: &Ident, known: &String| column.value.eq_ignore_ascii_case(known);
+    let is_key = columns.iter().all(|column| key.iter().any(|known| same(column, known)))
+        && key.iter().all(|known| columns.iter().any(|column| same(column, known)));
+    let is_named = constraint.as_ref().is_none_or(|it| same(it, &format!("{name}_pkey")));
+    if is_named && (columns.is_empty() || is_key) {
+        return Ok(());
+    }
+    Err(invalid(format!("ON CONFLICT must name the PRIMARY KEY of table '{name}'"))
+        .with_help(format!("write ON CONFLICT ({})", key.join(", "))))
+}

@@ -1,0 +1,108 @@
+//! Finds the DEFAULT of a column, and puts it where a statement says DEFAULT.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{Expr, Ident, Query, SetExpr, Value, Visitor};
+use sqlparser::tokenizer::Span;
+
+use crate::catalog::{Column, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::parse::parse_script;
+use crate::parse::pin::Pin;
+use crate::session::QueryContext;
+use crate::statement::{Insert, Statement, is_default};
+use crate::visit::visit;
+
+/// Parses the SQL of a DEFAULT. The positions in the result do not refer to the script.
+///
+/// # Errors
+/// If it is not one expression, or has a subquery.
+pub(crate) fn parse_default(sql: &str) -> Result<Expr, SqlErrors> {
+    struct Subqueries;
+
+    impl Visitor for Subqueries {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            ControlFlow::Break(())
+        }
+    }
+
+    let parsed = parse_script(&format!("VALUES ({sql})"))?;
+    if let [only] = &parsed[..]
+        && let Statement::Query(query) = &only.statement
+        && let SetExpr::Values(values) = &*query.body
+        && let [row] = &values.rows[..]
+        && let [expr] = &row.content[..]
+        && visit(expr, &mut Subqueries).is_continue()
+    {
+        return Ok(expr.clone());
+    }
+    let message = "a DEFAULT must be an expression without subqueries";
+    Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).into())
+}
+
+/// Returns the DEFAULT of a column in its table's dialect, if it has one. It is not resolved.
+///
+/// # Errors
+/// If its stored text is invalid.
+pub(crate) fn default_of(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &str,
+) -> Result<Option<Expr>, SqlErrors> {
+    let Some(sql) = table.defaults().remove(column) else { return Ok(None) };
+    let expr = parse_default(&sql)?;
+    // A literal can be assigned to more types than an expression.
+    if table.dialect() == context.semantics().dialect || matches!(expr, Expr::Value(_)) {
+        return Ok(Some(expr));
+    }
+    Ok(Some(Pin { dialect: Some(table.dialect()), zone: None }.wrap(expr)))
+}
+
+/// Replaces an expression with the default of its column if it is the keyword DEFAULT.
+///
+/// # Errors
+/// As [`default_of`].
+pub(crate) fn fill_default(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &str,
+    value: &mut Expr,
+) -> Result<(), SqlErrors> {
+    if is_default(value) {
+        *value = default_of(context, table, column)?.unwrap_or_else(|| Expr::value(Value::Null));
+    }
+    Ok(())
+}
+
+/// Fills in DEFAULT in the VALUES of an INSERT, and the row of DEFAULT VALUES.
+pub(super) fn fill_values(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    insert: &mut Insert,
+) -> Result<(), SqlErrors> {
+    let table = &table.for_insert();
+    let columns: Vec<_> = written_columns(table, insert).into_iter().map(str::to_owned).collect();
+    let SetExpr::Values(values) = &mut *insert.source.body else { return Ok(()) };
+    for row in &mut values.rows {
+        if row.content.is_empty() {
+            row.content.resize(columns.len(), Expr::Identifier(Ident::new("DEFAULT")));
+        }
+        for (index, value) in row.content.iter_mut().enumerate() {
+            fill_default(context, table, columns.get(index).map_or("", String::as_str), value)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the columns that the query of a resolved INSERT writes.
+pub(crate) fn written_columns<'a>(table: &'a TableDefinition, insert: &'a Insert) -> Vec<&'a str> {
+    if !insert.columns.is_empty() {
+        return insert.columns.iter().map(|name| name.value.as_str()).collect();
+    }
+    let in_partition =
+        |column: &&Column| insert.partition.iter().any(|(name, _)| name.value == column.name);
+    let columns = table.physical_columns().filter(|column| !in_partition(column));
+    columns.map(|column| column.name.as_str()).collect()
+}

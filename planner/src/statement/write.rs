@@ -1,0 +1,129 @@
+//! The syntax of the statements that change rows, and of the constraints that they obey.
+
+use sqlparser::ast::{Assignment, Expr, Ident, Query, SelectItem, SetExpr, TableWithJoins, With};
+use sqlparser::tokenizer::Span;
+
+use super::{CreateTable, Insert, TableOption};
+
+/// The keys under which constraints are among [`CreateTable::options`], because that struct can get
+/// no new field. The name of a column follows `DEFAULT_OF`.
+const ENFORCED_KEY: &str = "the enforced PRIMARY KEY";
+const DEFAULT_OF: &str = "the DEFAULT of ";
+
+/// UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct Write {
+    pub(crate) verb: Verb,
+    pub(crate) with: Option<With>,
+    pub(crate) table: Ident,
+    pub(crate) alias: Option<Ident>,
+    /// The SET clause of UPDATE or of DO UPDATE.
+    pub(crate) assignments: Vec<Assignment>,
+    /// FROM of UPDATE, or USING of DELETE.
+    pub(crate) from: Vec<TableWithJoins>,
+    /// The WHERE clause of UPDATE, DELETE or DO UPDATE.
+    pub(crate) filter: Option<Expr>,
+    pub(crate) returning: Vec<SelectItem>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Verb {
+    Insert(Box<Insert>, Option<Box<OnConflict>>),
+    Update,
+    Delete,
+}
+
+/// ON CONFLICT. Its action is DO NOTHING if the statement has no assignments.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct OnConflict {
+    pub(crate) span: Span,
+    pub(crate) columns: Vec<Ident>,
+    /// The name after ON CONSTRAINT.
+    pub(crate) constraint: Option<Ident>,
+}
+
+impl Write {
+    /// Creates a statement without clauses.
+    pub(crate) fn new(verb: Verb, table: Ident) -> Self {
+        Self {
+            verb,
+            with: None,
+            table,
+            alias: None,
+            assignments: Vec::new(),
+            from: Vec::new(),
+            filter: None,
+            returning: Vec::new(),
+        }
+    }
+
+    pub(crate) fn of_insert(insert: &Insert) -> Self {
+        Self::new(Verb::Insert(Box::new(insert.clone()), None), insert.table.clone())
+    }
+
+    /// Returns the INSERT, whose query includes the WITH clause of the statement.
+    pub(crate) fn insert(&self) -> Option<Insert> {
+        let Verb::Insert(insert, _) = &self.verb else { return None };
+        let mut insert = Insert::clone(insert);
+        if let Some(mut with) = self.with.clone() {
+            with.cte_tables
+                .extend(insert.source.with.take().into_iter().flat_map(|it| it.cte_tables));
+            insert.source.with = Some(with);
+        }
+        Some(insert)
+    }
+
+    /// Returns the name that qualifies the columns of its table.
+    pub(crate) fn qualifier(&self) -> &Ident {
+        self.alias.as_ref().unwrap_or(&self.table)
+    }
+}
+
+/// Returns whether an expression is the keyword DEFAULT, which sqlparser takes for a column.
+pub(crate) fn is_default(expr: &Expr) -> bool {
+    matches!(expr, Expr::Identifier(name)
+        if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("DEFAULT"))
+}
+
+/// Returns whether a query is VALUES without further clauses.
+pub(crate) fn is_plain_values(query: &Query) -> bool {
+    let Query { with, body, order_by, limit_clause, fetch, .. } = query;
+    let has_clause =
+        with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some();
+    matches!(**body, SetExpr::Values(_)) && !has_clause
+}
+
+impl TableOption {
+    /// Encodes that a PRIMARY KEY lacks NOT ENFORCED.
+    pub(crate) fn enforced_key(span: Span) -> Self {
+        Self {
+            key: ENFORCED_KEY.to_owned(),
+            value: String::new(),
+            key_span: span,
+            value_span: span,
+        }
+    }
+
+    /// Encodes the DEFAULT of a column.
+    pub(crate) fn default_of(column: &str, sql: &str, key_span: Span, value_span: Span) -> Self {
+        Self { key: format!("{DEFAULT_OF}{column}"), value: sql.to_owned(), key_span, value_span }
+    }
+
+    /// Returns the column whose DEFAULT it encodes, if any.
+    pub(crate) fn defaulted_column(&self) -> Option<&str> {
+        self.key.strip_prefix(DEFAULT_OF)
+    }
+
+    /// Returns whether it encodes an enforced key or a DEFAULT.
+    pub(crate) fn is_constraint(&self) -> bool {
+        self.key == ENFORCED_KEY || self.defaulted_column().is_some()
+    }
+}
+
+impl CreateTable {
+    /// Returns the position of its PRIMARY KEY, if that is enforced.
+    pub(crate) fn enforced_key(&self) -> Option<Span> {
+        self.options.iter().find(|it| it.key == ENFORCED_KEY).map(|it| it.key_span)
+    }
+}

@@ -1,0 +1,133 @@
+//! The plan of a statement that changes the rows of a table without a connector.
+//!
+//! The leader runs its queries, derives the changes from their rows, and commits these at once.
+
+use std::sync::Arc;
+
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::graph::BatchQuery;
+
+use crate::prepared::insert::ValuesPlan;
+
+/// What a statement does with the rows of its table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WriteKind {
+    /// INSERT INTO.
+    Insert,
+    /// INSERT … ON CONFLICT. It is DO UPDATE if the plan has a [`change`](WritePlan::change).
+    Upsert,
+    /// INSERT OVERWRITE.
+    Overwrite,
+    /// UPDATE.
+    Update,
+    /// DELETE.
+    Delete,
+}
+
+impl WriteKind {
+    /// Returns the first word of the statement.
+    pub fn verb(self) -> &'static str {
+        match self {
+            Self::Insert | Self::Upsert | Self::Overwrite => "INSERT",
+            Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+        }
+    }
+
+    /// Returns whether the statement chooses among all rows of its table.
+    pub fn reads_table(self) -> bool {
+        matches!(self, Self::Overwrite | Self::Update | Self::Delete)
+    }
+}
+
+/// An INSERT, UPDATE or DELETE that the leader commits itself.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct WritePlan {
+    /// The statement.
+    pub kind: WriteKind,
+    /// The table.
+    pub table: Arc<Definition>,
+    /// Whether its key is enforced.
+    pub is_enforced: bool,
+    /// Its NOT NULL columns, as indices.
+    pub required: Vec<usize>,
+    /// The rows of an INSERT, with the table's columns. If an INSERT has none, the next step is a
+    /// bounded job that returns them.
+    pub source: Option<Arc<BatchQuery>>,
+    /// The rows that UPDATE, DELETE or DO UPDATE affects.
+    pub change: Option<ChangeQuery>,
+    /// RETURNING, as a query over [`Transient::Affected`].
+    pub returning: Option<Arc<BatchQuery>>,
+    /// `state.memory-budget`.
+    pub memory_budget_bytes: usize,
+    /// For a plain INSERT … VALUES, how to compute the rows of others like it without planning.
+    pub values: Option<Arc<ValuesPlan>>,
+}
+
+impl WritePlan {
+    /// Returns whether the next step returns its rows.
+    pub fn has_job(&self) -> bool {
+        self.source.is_none() && !matches!(self.kind, WriteKind::Update | WriteKind::Delete)
+    }
+
+    /// Returns whether it may give an existing row another key.
+    pub fn changes_key(&self) -> bool {
+        let mut assigned = self.change.iter().flat_map(|change| &change.assigned);
+        assigned.any(|column| self.table.key.contains(column))
+    }
+
+    /// Returns all its queries.
+    pub fn queries_mut(&mut self) -> Vec<&mut Arc<BatchQuery>> {
+        let change = self.change.as_mut().map(|change| &mut change.query);
+        [self.source.as_mut(), change, self.returning.as_mut()].into_iter().flatten().collect()
+    }
+}
+
+/// A query whose columns are a present row of the table, its assigned values, the carried values and
+/// perhaps the number of that row, in this order.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ChangeQuery {
+    /// The query.
+    pub query: Arc<BatchQuery>,
+    /// The table's column for each assigned value.
+    pub assigned: Vec<usize>,
+    /// The number of values that RETURNING takes from the tables in FROM or USING.
+    pub carried: usize,
+    /// The columns that identify the present row, if the query may return it several times.
+    pub identity: Vec<usize>,
+}
+
+/// Rows that exist only while a statement runs. Its queries scan them as a table of files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Transient {
+    /// The rows of the table with which those of an INSERT conflict.
+    Existing,
+    /// The rows of an INSERT that conflict.
+    Proposed,
+    /// The rows that were inserted, updated or deleted, each with its carried values.
+    Affected,
+}
+
+impl Transient {
+    /// Returns the `path` of its scans. No file is there.
+    pub fn url(self) -> &'static str {
+        match self {
+            Self::Existing => "sdfs:///statement/existing",
+            Self::Proposed => "sdfs:///statement/proposed",
+            Self::Affected => "sdfs:///statement/affected",
+        }
+    }
+
+    /// Returns the name of its table.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Existing => "existing rows",
+            Self::Proposed => "proposed rows",
+            Self::Affected => "affected rows",
+        }
+    }
+}
