@@ -84,6 +84,11 @@ pub(crate) fn cancelled(message: String) -> Failed {
     Failed { message, sql_state: sql_state::QUERY_CANCELED.to_owned(), ..Failed::default() }
 }
 
+/// Returns a failure at run time that has a SQLSTATE of its own.
+pub(crate) fn with_state(state: &str, message: String) -> Stop {
+    Stop::Failed(Failed { message, sql_state: state.to_owned(), ..Failed::default() })
+}
+
 /// Returns the error of a statement that exceeded its timeout.
 pub(crate) fn timed_out(timeout: Duration) -> Stop {
     Stop::Failed(cancelled(format!(

@@ -68,6 +68,8 @@ impl Master {
         let views = Views::default();
         let scripts = Arc::new(Scripts {
             lookups: LookupPlans::default(),
+            inserts: script::write::values::InsertPlans::default(),
+            key_locks: script::write::locks::KeyLocks::default(),
             floors: Floors::default(),
             stopped_followers: StoppedFollowers::default(),
             purging: tokio::sync::Mutex::default(),

@@ -8,6 +8,7 @@ pub const CONNECTION_FAILURE: &str = "08006";
 pub const RESOLUTION_UNKNOWN: &str = "08007";
 pub const PROTOCOL_VIOLATION: &str = "08P01";
 pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
+pub const CARDINALITY_VIOLATION: &str = "21000";
 pub const DATA_EXCEPTION: &str = "22000";
 pub const INVALID_ENCODING: &str = "22021";
 pub const INVALID_PARAMETER_VALUE: &str = "22023";
@@ -15,6 +16,7 @@ pub const INVALID_TEXT: &str = "22P02";
 pub const INVALID_BINARY: &str = "22P03";
 pub const BAD_COPY_FORMAT: &str = "22P04";
 pub const NOT_NULL_VIOLATION: &str = "23502";
+pub const UNIQUE_VIOLATION: &str = "23505";
 pub const INVALID_STATEMENT_NAME: &str = "26000";
 pub const INVALID_AUTHORIZATION: &str = "28000";
 pub const INVALID_PASSWORD: &str = "28P01";
@@ -27,6 +29,7 @@ pub const DUPLICATE_STATEMENT: &str = "42P05";
 pub const OUT_OF_MEMORY: &str = "53200";
 pub const TOO_MANY_CONNECTIONS: &str = "53300";
 pub const LIMIT_EXCEEDED: &str = "54000";
+pub const LOCK_NOT_AVAILABLE: &str = "55P03";
 pub const QUERY_CANCELED: &str = "57014";
 pub const CANNOT_CONNECT_NOW: &str = "57P03";
 pub const SYSTEM_ERROR: &str = "58000";
@@ -48,6 +51,7 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::Internal => INTERNAL_ERROR,
         SqlErrorCode::Cancelled => QUERY_CANCELED,
         SqlErrorCode::PermissionDenied => PERMISSION_DENIED,
+        SqlErrorCode::MissingValue => NOT_NULL_VIOLATION,
         _ => "42000",
     }
 }

@@ -124,6 +124,11 @@ impl Planned {
         self.base.as_ref().map(|(shared, _)| shared)
     }
 
+    /// Returns the state that its session had, if it belongs to one.
+    pub(crate) fn session_state(&self) -> Option<&Arc<SessionState>> {
+        self.base.as_ref().map(|(_, own)| own)
+    }
+
     /// Returns the jobs that take checkpoints, with their semantics.
     fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         let jobs = self.steps.iter().filter_map(|step| match step {

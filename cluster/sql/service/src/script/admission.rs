@@ -59,7 +59,12 @@ impl ScriptRun {
         }
         check_logs(steps, !self.session.is_empty())?;
         if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
-            return Err(invalid("nothing to submit: the script has no INSERT".to_owned()));
+            let reason = if steps.iter().any(|step| matches!(step, Step::Write(_))) {
+                "the script changes rows without a job; use `rainstorm run` or `rainstorm sql`"
+            } else {
+                "the script has no INSERT"
+            };
+            return Err(invalid(format!("nothing to submit: {reason}")));
         }
         if (self.fresh || self.from.is_some()) && self.restore.is_some() {
             return Err(invalid("--restore cannot be combined with --fresh or --from".to_owned()));
@@ -76,6 +81,7 @@ impl ScriptRun {
             self.choose_location().await?;
         }
         self.find_restore_points(&plans).await?;
+        self.check_writes_once(steps).await?;
         self.claim_location().await?;
         if self.claim.is_some() && self.named && !self.detached {
             // It replaces a suspended script of its name, which the next leader must not resume.

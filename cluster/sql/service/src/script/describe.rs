@@ -12,6 +12,7 @@ use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::Description;
 
 use super::Scripts;
+use super::step::takes_next_rows;
 use super::tables::PARTITION_COLUMN;
 use crate::events::{Stop, announcement};
 use crate::planning::is_durable;
@@ -34,9 +35,11 @@ impl Scripts {
             writes_unbounded: steps.iter().any(is_unbounded),
             ..Description::default()
         };
-        // The rows of the query after COPY go into its file.
-        for step in steps.iter().take_while(|step| !matches!(step, Step::Copy(_))) {
+        for step in &steps {
             description.rows = rows_of(step)?.or(description.rows);
+            if takes_next_rows(step) {
+                break;
+            }
         }
         Ok(description)
     }
@@ -52,6 +55,9 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         }
         Step::Batch { analyzed: true, .. } | Step::AnalyzeJob { .. } => strings(PLAN_COLUMN),
         Step::Batch { query, .. } => Arc::clone(query.plan.schema().inner()),
+        Step::Write(write) if let Some(query) = &write.returning => {
+            Arc::clone(query.plan.schema().inner())
+        }
         Step::Subscribe(it) => return announcement(&it.schema, None, false).map(Some),
         Step::Rows(rows) => rows.schema(),
         Step::ShowJobs => jobs::rows(&[])?.schema(),
@@ -77,6 +83,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::User(_)
         | Step::Maintain(..)
         | Step::Copy(_)
+        | Step::Write(_)
         | Step::Purge(_)
         | Step::View(_)
         | Step::Reading(_)

@@ -6,7 +6,7 @@
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
-//! - [`mutable`]: protects the readers of a table without a key from its updates
+//! - [`write`], [`mutable`]: change rows without a job, and protect readers from such changes
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
@@ -35,6 +35,7 @@ pub(crate) mod stop;
 mod subscribe;
 mod tables;
 pub(crate) mod views;
+pub(crate) mod write;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -94,6 +95,8 @@ pub(crate) struct Scripts {
     pub(crate) admin: Arc<Admin>,
     pub(crate) views: Views,
     pub(crate) lookups: LookupPlans,
+    pub(crate) inserts: write::values::InsertPlans,
+    pub(crate) key_locks: write::locks::KeyLocks,
     pub(crate) floors: Floors,
     pub(crate) stopped_followers: StoppedFollowers,
     /// Held while directories are marked for a purge, or deleted.
@@ -117,9 +120,9 @@ impl Scripts {
         events: Events,
     ) {
         let identity = request.variables.get(USER).cloned();
-        let ended = match self.answer_lookup(&request, &events).boxed().await {
-            Ok(false) => Arc::clone(&self).run(request, resumed, &events).await,
-            answered => answered.map(|_| Timestamp::default()),
+        let ended = match self.answer_unplanned(&request, &events).boxed().await.transpose() {
+            None => Arc::clone(&self).run(request, resumed, &events).await,
+            Some(answered) => answered,
         };
         let last = match ended {
             Ok(Timestamp(timestamp)) => Event::Finished(Finished { timestamp }),
@@ -325,7 +328,7 @@ impl ScriptRun {
         let number = self.restored.keys().next_back().copied().unwrap_or(0);
         let job_id = self.name.clone();
         let started = JobStarted { job_id, bounded, ..self.job_started(number) };
-        let copies = steps.iter().filter(|step| matches!(step, Step::Copy(_))).count();
+        let copies = steps.iter().filter(|step| step::takes_next_rows(step)).count();
         let skipped = steps.iter().filter(|step| self.is_skipped(step)).count() - copies;
         if skipped > 0 {
             let plural = if skipped == 1 { "query is" } else { "queries are" };
@@ -355,36 +358,37 @@ impl ScriptRun {
     /// If any job stops without finishing, the script stops.
     async fn steps(&self, steps: Vec<Step>, events: &Events) -> Result<(), Stop> {
         let mut background = FuturesUnordered::new();
-        let (mut number, mut file) = (0, None);
+        let (mut number, mut taker) = (0, None);
         for (index, step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
             let timeout = self.timeouts.get(index).copied().flatten();
             let warnings = ViewWarnings::of(&step);
-            if let Some(file) = file.take() {
-                let copy = self.copy(file, (number, step), timeout, events).boxed();
-                self.warning_of_views(warnings, copy, events).boxed().await?;
-                continue;
-            }
-            if self.is_skipped(&step) {
-                continue;
-            }
             let zone = self.zones.get(index).copied().unwrap_or_default();
-            let step = match step {
-                Step::Copy(spec) => {
-                    file = Some(*spec);
+            let step = match (taker.take(), step) {
+                (Some(Step::Copy(file)), query) => {
+                    self.copy(*file, (number, query), timeout, events).boxed()
+                }
+                (Some(Step::Write(plan)), job) => {
+                    self.write(*plan, (number, Some(job)), timeout, zone, events).boxed()
+                }
+                (_, step) if self.is_skipped(&step) => continue,
+                (_, step) if step::takes_next_rows(&step) => {
+                    taker = Some(step);
                     continue;
                 }
-                Step::Job(plan) if plan.bounded && self.has_already_finished(number) => continue,
-                Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
+                (_, Step::Write(it)) => {
+                    self.write(*it, (number, None), timeout, zone, events).boxed()
+                }
+                (_, Step::Job(it)) if it.bounded && self.has_already_finished(number) => continue,
+                (_, Step::Job(plan)) if is_durable(&plan) && !plan.bounded => {
                     let running = self.begin(number, *plan, zone, events);
                     let running = with_background(&mut background, running).await?;
                     let finish = self.finish(running, events).boxed();
                     background.push(self.warning_of_views(warnings, finish, events).boxed());
                     continue;
                 }
-                step => step,
+                (_, step) => self.step(number, step, timeout, zone, events).boxed(),
             };
-            let step = self.step(number, step, timeout, zone, events).boxed();
             let step = self.warning_of_views(warnings, step, events).boxed();
             with_background(&mut background, step).await?;
         }

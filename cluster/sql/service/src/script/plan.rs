@@ -60,6 +60,7 @@ impl Scripts {
                 }
                 // An embedded cluster resumes no jobs by itself, but its sessions need current views.
                 planned.shared_catalog().inspect(|_| self.reconcile_views());
+                self.remember_insert(request, &planned);
                 return Ok(planned);
             }
         }
@@ -69,7 +70,7 @@ impl Scripts {
 fn writes_rows(step: &Step) -> bool {
     match step {
         Step::Job(job) => job.query.is_none(),
-        other => matches!(other, Step::Maintain(..)),
+        other => matches!(other, Step::Maintain(..) | Step::Write(_)),
     }
 }
 

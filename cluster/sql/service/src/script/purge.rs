@@ -150,8 +150,13 @@ impl Scripts {
     /// when its change has failed, only the mark is deleted, and the user's name is returned.
     async fn finish_purge(&self, name: &str) -> Result<Option<String>> {
         let (directory, snapshot) = (directory_of(name), self.planner.catalog.snapshot().await?);
-        let user = snapshot.catalog.user_of(&format!("sdfs:///{directory}")).map(str::to_owned);
+        let url = format!("sdfs:///{directory}");
+        let user = snapshot.catalog.user_of(&url).map(str::to_owned);
         if user.is_none() {
+            // The timeline would write the table's recent changes into the directory again.
+            if let Some(timeline) = self.runner.timeline().timeline().await? {
+                Box::pin(timeline.remove(&url)).await?;
+            }
             // While the commit log exists, a running query fails instead of reading some of the files.
             let (commits, files) =
                 (directory.clone().join("_commits"), self.files_in(&directory).await?);

@@ -20,8 +20,9 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp};
 
 use super::{ScriptRun, Scripts};
-use crate::events::{Events, Stop, send};
+use crate::events::{Events, Stop, send, with_state};
 use crate::session::floors::Floor;
+use crate::sql_state::LOCK_NOT_AVAILABLE;
 
 /// How often a statement looks whether a view that is being rebuilt has its new rows.
 const REBUILD_INTERVAL: Duration = Duration::from_millis(20);
@@ -59,7 +60,7 @@ impl Scripts {
         relations: &[Arc<Definition>],
         reader: &Reader,
         in_files: bool,
-    ) -> Result<Read> {
+    ) -> Result<Read, Stop> {
         let (settings, clock) = (reader.settings, &self.node.clock);
         let mut floor = reader.floor.get().max(timeline.opened()).max(settings.min_timestamp);
         if settings.is_strict {
@@ -98,8 +99,7 @@ impl Scripts {
         };
         let warning = disagreement(&served, &moment.behind, settings.timeout);
         if let Some(warning) = warning.as_ref().filter(|_| settings.fails_if_behind) {
-            let message = format!("{warning}; 'read.on-timeout' is 'error'");
-            return Err(Error::External { message, is_transient: true });
+            return Err(view_behind(warning));
         }
         reader.floor.raise(moment.floor);
         let snapshots = relations.iter().zip(&served).filter_map(|(planned, served)| {
@@ -263,9 +263,7 @@ impl ScriptRun {
         let waits = names.iter().map(|name| scripts.await_view(&timeline, name, floor, &reader));
         for warning in try_join_all(waits).await?.into_iter().flatten() {
             if fails_if_behind {
-                return Err(
-                    Error::Invalid(format!("{warning}; 'read.on-timeout' is 'error'")).into()
-                );
+                return Err(view_behind(&warning));
             }
             send(events, Event::Warning(warning)).await?;
         }
@@ -281,7 +279,7 @@ impl Scripts {
         name: &str,
         at: Timestamp,
         reader: &Reader,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<String>, Stop> {
         // The views that finish first must not raise the floor of the others.
         let reader = Reader { floor: Floor::default(), settings: reader.settings };
         reader.floor.raise(at);
@@ -311,6 +309,11 @@ fn as_served(relation: &Arc<Definition>, catalog: &Catalog) -> Arc<Definition> {
     };
     let view = catalog.exact_table(&relation.name).filter(is_replaced);
     view.and_then(|view| view.managed()).unwrap_or_else(|| Arc::clone(relation))
+}
+
+/// Returns the error of a statement that must not read a view which is behind.
+fn view_behind(warning: &str) -> Stop {
+    with_state(LOCK_NOT_AVAILABLE, format!("{warning}; 'read.on-timeout' is 'error'"))
 }
 
 /// Says which views have not reached the statement's timestamp, if any.

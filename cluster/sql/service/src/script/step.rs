@@ -24,6 +24,11 @@ use crate::secrets;
 use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 
+/// Returns whether the rows of the next step go to this one, and not to the client.
+pub(super) fn takes_next_rows(step: &Step) -> bool {
+    matches!(step, Step::Copy(_)) || matches!(step, Step::Write(plan) if plan.has_job())
+}
+
 impl ScriptRun {
     /// Returns whether a step only returns rows, which a detached script discards.
     pub(super) fn is_skipped(&self, step: &Step) -> bool {
@@ -33,6 +38,7 @@ impl ScriptRun {
                 | Step::Warning { .. }
                 | Step::AlterJob { .. }
                 | Step::Copy(_)
+                | Step::Write(_)
                 | Step::Purge(_)
                 | Step::View(_)
                 | Step::Reading(_)
@@ -69,7 +75,9 @@ impl ScriptRun {
             Step::Maintain(table, operation) => {
                 self.maintain(number, &table, operation, timeout, events).boxed().await
             }
-            Step::Copy(_) => Err(Error::Internal("COPY has no query".to_owned()).into()),
+            Step::Copy(_) | Step::Write(_) => {
+                Err(Error::Internal("a step that takes rows has no query".to_owned()).into())
+            }
             Step::Created(created) => {
                 self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
                 send(events, Event::Message(created.message)).await

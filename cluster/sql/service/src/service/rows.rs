@@ -20,6 +20,7 @@ use super::error::{Result, StatementError};
 use super::leader::Leader;
 pub(super) use crate::answer::schema_of;
 use crate::answer::{FinalRows, PendingRows, split_weights};
+use crate::script::write::values::Inserted;
 
 /// The columns of a result.
 #[derive(Debug, Clone)]
@@ -100,6 +101,12 @@ impl Execution {
         Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
     }
 
+    /// Returns an INSERT that has finished.
+    pub(super) fn of_insert(Inserted { count, message, at }: Inserted) -> Self {
+        let progress = Progress { rows_out: count, ..Progress::default() };
+        Self { progress, messages: vec![message], timestamp: at.0, ..Self::default() }
+    }
+
     /// Adds warnings before its output.
     pub(super) fn after_warnings(mut self, warnings: Vec<String>) -> Self {
         for warning in warnings.into_iter().rev() {
@@ -135,7 +142,7 @@ impl Execution {
         self.result.as_ref().map(|result| &result.started)
     }
 
-    /// Returns the number of rows that its job has written.
+    /// Returns the number of rows that it has written, updated or deleted.
     pub fn rows_written(&self) -> u64 {
         self.progress.rows_out
     }

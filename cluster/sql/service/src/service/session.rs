@@ -11,6 +11,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::prepared::insert::ValuesInsert;
 use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
@@ -44,6 +45,8 @@ pub(super) const LEADER_INTERVAL: Duration = Duration::from_millis(100);
 const JOB_ID: &str = "job_id";
 /// The longest query of literals whose answer is kept.
 const CONSTANT_BYTES_MAX: usize = 256;
+/// The longest INSERT whose values are converted on the thread of its connection.
+const INSERT_BYTES_MAX: usize = 1 << 20;
 
 /// A session on the shared catalog. It is closed when it is dropped.
 pub struct Session {
@@ -149,6 +152,14 @@ impl Session {
         description.rows.as_ref().map(Columns::announced).transpose()
     }
 
+    /// Returns whether a statement changes rows and certainly returns none, so that it need not be
+    /// planned to be described.
+    pub fn is_write_without_result(statement: &StatementText) -> bool {
+        statement.write_verb().is_some()
+            && !may_be_unbounded(statement)
+            && !has_keyword(statement, Keyword::RETURNING)
+    }
+
     /// Starts a statement. An unbounded INSERT is submitted as a durable job, and returns its id.
     pub async fn execute(
         &mut self,
@@ -158,12 +169,15 @@ impl Session {
         if let Some(answered) = self.repeat_lookup(statement, values).await {
             return answered;
         }
+        if let Some(answered) = Box::pin(self.repeat_insert(statement, values)).await {
+            return answered;
+        }
         if let Some(answered) = self.repeat_constant(statement).await {
             return Ok(answered);
         }
         let (text, first) = (statement.bind(values)?, statement.keyword(0));
         let leader = self.leader().await?;
-        if may_write(statement) && self.plan(&leader, &text).await?.writes_unbounded {
+        if may_be_unbounded(statement) && self.plan(&leader, &text).await?.writes_unbounded {
             if first == Keyword::CREATE {
                 return Err(StatementError::unsupported("CREATE TABLE AS of an unbounded query")
                     .with_hint("create the table, and then INSERT INTO it, which starts a job"));
@@ -204,6 +218,25 @@ impl Session {
             Err(Stop::Failed(failed)) => {
                 Some(Err(StatementError::of_statement(failed, &BoundText::default())))
             }
+            Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
+        }
+    }
+
+    /// Runs an INSERT of literals and parameters without a call, if this process leads and has planned
+    /// one like it.
+    async fn repeat_insert(
+        &self,
+        statement: &StatementText,
+        values: &[Value],
+    ) -> Option<Result<Execution>> {
+        let is_short = statement.text().len() <= INSERT_BYTES_MAX;
+        let insert = is_short.then(|| ValuesInsert::of(statement, values))??;
+        let scripts = self.local_leader().and(self.leaders.local())?;
+        let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
+        let floor = scripts.floors.named(&self.client);
+        match scripts.repeat_insert(&self.name, user, &floor, &insert).await {
+            Ok(inserted) => inserted.map(Execution::of_insert).map(Ok),
+            Err(Stop::Failed(failed)) => Some(Err(failed.into())),
             Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
         }
     }
@@ -375,19 +408,21 @@ fn may_change_session(statement: &StatementText) -> bool {
     use Keyword::{ALTER, CREATE, DROP, MATERIALIZED, RESET, SET, TABLE};
     match (statement.keyword(0), statement.keyword(1)) {
         (CREATE | ALTER, MATERIALIZED) => false,
-        (CREATE, TABLE) => !may_write(statement),
+        (CREATE, TABLE) => !may_be_unbounded(statement),
         (first, _) => matches!(first, SET | RESET | CREATE | DROP | ALTER),
     }
 }
 
-/// Returns whether a statement may start a job that writes a table.
-fn may_write(statement: &StatementText) -> bool {
-    let mut keywords = (0..statement.tokens().count()).map(|index| statement.keyword(index));
-    match keywords.next() {
-        Some(Keyword::INSERT | Keyword::EXECUTE | Keyword::BEGIN) => true,
-        Some(Keyword::CREATE) => keywords.any(|keyword| keyword == Keyword::SELECT),
-        _ => false,
-    }
+/// Returns whether a statement may start a job that writes a table and does not finish by itself. Only
+/// planning can rule that out for an INSERT with a SELECT.
+fn may_be_unbounded(statement: &StatementText) -> bool {
+    use Keyword::{BEGIN, CREATE, EXECUTE, INSERT, SELECT};
+    let first = statement.write_verb().unwrap_or(statement.keyword(0));
+    matches!(first, INSERT | EXECUTE | BEGIN | CREATE) && has_keyword(statement, SELECT)
+}
+
+fn has_keyword(statement: &StatementText, keyword: Keyword) -> bool {
+    statement.tokens().any(|token| matches!(token, Token::Word(word) if word.keyword == keyword))
 }
 
 async fn start(leader: Leader, request: ExecuteRequest, text: BoundText) -> Result<Execution> {

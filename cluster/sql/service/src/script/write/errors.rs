@@ -1,0 +1,61 @@
+//! The errors of statements that violate a constraint.
+
+use arrow::array::RecordBatch;
+use arrow::error::ArrowError;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_engine::Error;
+use rainstorm_engine::connector::timeline::Definition;
+
+use crate::events::{Stop, with_state};
+use crate::sql_state;
+
+/// Converts the error of an Arrow kernel.
+pub(super) fn failed(error: ArrowError) -> Error {
+    Error::compute("change the rows of a table", error)
+}
+
+pub(super) fn null_value(
+    table: &Definition,
+    column: usize,
+    rows: &RecordBatch,
+    row: usize,
+) -> Stop {
+    let message = format!(
+        "insert into table '{}': column '{}' is NOT NULL, but the query produced a NULL in row ({})",
+        table.name,
+        table.schema.field(column).name(),
+        row_text(rows, row)
+    );
+    with_state(sql_state::NOT_NULL_VIOLATION, message)
+}
+
+/// `key` is the result of [`key_text`], if the key is known.
+pub(super) fn duplicate_key(table: &Definition, key: Option<String>) -> Stop {
+    let key = key.unwrap_or_else(|| format!("({})", table.key_names().join(", ")));
+    let message = format!("duplicate key {key} violates the primary key of table '{}'", table.name);
+    with_state(sql_state::UNIQUE_VIOLATION, message)
+}
+
+pub(super) fn affected_twice(table: &Definition, key: &str) -> Stop {
+    let message = format!(
+        "ON CONFLICT DO UPDATE cannot affect a row of table '{}' a second time: the statement has \
+         several rows with the key {key}",
+        table.name
+    );
+    with_state(sql_state::CARDINALITY_VIOLATION, message)
+}
+
+/// Formats one of some keys, as in `(id)=(7)`.
+pub(super) fn key_text(table: &Definition, keys: &RecordBatch, row: usize) -> String {
+    format!("({})=({})", table.key_names().join(", "), row_text(keys, row))
+}
+
+/// Formats a row, and truncates long values.
+fn row_text(rows: &RecordBatch, row: usize) -> String {
+    let options = FormatOptions::new().with_null("NULL");
+    let values = rows.columns().iter().map(|column| {
+        let text = ArrayFormatter::try_new(column, &options).map(|it| it.value(row).to_string());
+        format!("{:.40}", text.unwrap_or_default())
+    });
+    values.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,161 @@
+//! Runs the queries of a statement that changes rows.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use arrow::array::RecordBatch;
+use arrow::ipc::reader::StreamReader;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use rainstorm_base::sync::lock;
+use rainstorm_engine::batch::Batch;
+use rainstorm_engine::batch_query::{map_tables, run_noting};
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot, StatementRows};
+use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads, Timestamp};
+use rainstorm_engine::format::notes::InputNotes;
+use rainstorm_engine::graph::BatchQuery;
+use rainstorm_engine::memory::{MemoryBudget, Reservation};
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::write::Transient;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{ExecuteEvent, Progress};
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use super::errors::failed;
+use crate::events::{Events, send};
+
+/// The name under which a statement holds memory.
+pub(super) const CONSUMER: &str = "Write";
+
+pub(super) type Rows = BoxStream<'static, Result<RecordBatch>>;
+
+/// What the queries of one statement share.
+#[derive(Debug)]
+pub(super) struct Queries {
+    /// It has the rows of the statement's managed relations.
+    pub(super) context: ConnectorContext,
+    pub(super) memory: Arc<MemoryBudget>,
+    pub(super) notes: Arc<Mutex<InputNotes>>,
+    skipped_rows: Arc<AtomicU64>,
+    /// The last report of the statement's job.
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// Rows that count against the memory budget of their statement.
+#[derive(Debug, Default)]
+pub(super) struct HeldRows {
+    pub(super) rows: Vec<RecordBatch>,
+    memory: Vec<Reservation>,
+}
+
+impl HeldRows {
+    pub(super) fn push(&mut self, rows: RecordBatch, memory: &Arc<MemoryBudget>) -> Result<()> {
+        self.memory.push(memory.hold(CONSUMER, rainstorm_engine::batch::size::row_bytes(&rows))?);
+        self.rows.push(rows);
+        Ok(())
+    }
+}
+
+impl Queries {
+    pub(super) fn new(context: ConnectorContext, memory_budget_bytes: usize) -> Self {
+        Self {
+            context,
+            memory: Arc::new(MemoryBudget::in_process(memory_budget_bytes)),
+            notes: Arc::default(),
+            skipped_rows: Arc::default(),
+            progress: Arc::default(),
+        }
+    }
+
+    /// Returns the counts of the rows that its queries have dropped.
+    pub(super) fn progress(&self) -> Progress {
+        let mut progress = lock(&self.progress).clone();
+        progress.skipped_rows += self.skipped_rows.load(Ordering::Relaxed);
+        progress
+    }
+
+    /// Runs a query. It reads these transient rows, each of which has at least one batch.
+    pub(super) async fn run(
+        &self,
+        query: &BatchQuery,
+        transients: &[(Transient, &[RecordBatch])],
+    ) -> Result<Rows> {
+        let mut context = self.context.clone();
+        let mut sources = context.storage.extension::<StatementRows>().cloned().unwrap_or_default();
+        let marked = map_tables(query, |scan| {
+            let is_scanned = |it: &&(Transient, _)| {
+                scan.options.get("path").is_some_and(|path| path == it.0.url())
+            };
+            if let Some((transient, rows @ [first, ..])) = transients.iter().find(is_scanned) {
+                let relation = Arc::new(Definition {
+                    name: scan.table.clone(),
+                    options: scan.options.clone(),
+                    schema: first.schema(),
+                    key: Vec::new(),
+                    partition_by: Vec::new(),
+                    kind_column: None,
+                    is_log: false,
+                });
+                sources
+                    .0
+                    .insert(transient.url().to_owned(), Arc::new(snapshot_of(&relation, rows)));
+                let mark =
+                    ManagedScan { relation, reads: Reads::Rows, indexes: Vec::new(), files: None };
+                mark.add_to(&mut scan.options);
+            }
+            Ok(())
+        });
+        let query = marked.map_err(Error::of_query)?;
+        context.storage = context.storage.with_extension(sources);
+        let rows = run_noting(&query, &context, &self.skipped_rows, &self.notes, &self.memory);
+        Ok(Box::pin(rows).await.map_err(Error::of_query)?.map_err(Error::of_query).boxed())
+    }
+}
+
+/// Returns a relation that has these rows, and no files.
+fn snapshot_of(relation: &Arc<Definition>, rows: &[RecordBatch]) -> Snapshot {
+    let at = Timestamp(1);
+    let parts = rows.iter().cloned().map(Batch::insert).map(Part::Rows).collect();
+    Snapshot {
+        relation: Arc::clone(relation),
+        changed: at,
+        files: Arc::default(),
+        changes: vec![Arc::new(Change { first_at: at, at, parts, ..Change::default() })],
+        end_row: 0,
+    }
+}
+
+/// Returns the rows among the events of a job, and passes its other events on to the client. The stream
+/// fails if the job stops early.
+pub(super) fn job_rows(
+    job: mpsc::Receiver<Result<ExecuteEvent, Status>>,
+    client: Events,
+    queries: &Queries,
+) -> Rows {
+    let state = (job, client, Arc::clone(&queries.progress));
+    let messages = stream::try_unfold(state, |(mut job, client, progress)| async move {
+        loop {
+            let Some(Ok(ExecuteEvent { event: Some(event) })) = job.recv().await else {
+                return Err(Error::Cancelled);
+            };
+            match event {
+                Event::RowsStarted(_) => {}
+                Event::RowsFinished(_) => return Ok(None),
+                Event::Rows(rows) => {
+                    let reader =
+                        StreamReader::try_new(rows.batches.as_ref(), None).map_err(failed)?;
+                    let batches: Vec<_> = reader.map(|rows| rows.map_err(failed)).collect();
+                    return Ok(Some((stream::iter(batches), (job, client, progress))));
+                }
+                other => {
+                    if let Event::Progress(report) = &other {
+                        lock(&progress).clone_from(report);
+                    }
+                    send(&client, other).await.map_err(|_| Error::Cancelled)?;
+                }
+            }
+        }
+    });
+    messages.try_flatten().boxed()
+}

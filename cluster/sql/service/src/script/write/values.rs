@@ -1,0 +1,195 @@
+//! Runs an INSERT of literals and parameters without planning it.
+//!
+//! The first INSERT of a shape is planned like any statement, which checks it and the rights of its
+//! user. That plan is kept until the catalog, the session or the user's role changes.
+
+use std::num::NonZero;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _, stream};
+use lru::LruCache;
+use rainstorm_base::sync::lock;
+use rainstorm_engine::batch::size::row_bytes;
+use rainstorm_planner::prepared::StatementText;
+use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
+use rainstorm_planner::script::Step;
+use rainstorm_planner::user::{Role, USER};
+use rainstorm_planner::write::WritePlan;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{ExecuteRequest, Progress};
+use rainstorm_timeline::Timestamp;
+
+use super::changes::new_rows;
+use super::writer::{Writer, confirmation, offload};
+use crate::events::{Events, Stop, send};
+use crate::planning::Planned;
+use crate::script::Scripts;
+use crate::session::catalog::Snapshot;
+use crate::session::floors::Floor;
+use crate::session::state::SessionState;
+
+const PLANS_MAX: NonZero<usize> = NonZero::new(10_000).expect("not zero");
+/// A longer request is not tokenized on the threads that serve RPC.
+const TEXT_BYTES_MAX: usize = 128 << 10;
+/// Fewer bytes of rows are not worth a thread.
+const TINY_BYTES: usize = 16 << 10;
+
+/// A user's identity, the name of a session unless that has no state of its own, and a shape.
+type Key = (Option<String>, Option<String>, Shape);
+
+/// The planned INSERTs.
+pub(crate) struct InsertPlans(Mutex<LruCache<Key, Arc<InsertPlan>>>);
+
+impl Default for InsertPlans {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::sparse(PLANS_MAX)))
+    }
+}
+
+struct InsertPlan {
+    /// What it was planned against.
+    catalog: Weak<Snapshot>,
+    session: Weak<SessionState>,
+    role: Option<Role>,
+    write: Arc<WritePlan>,
+    timeout: Option<Duration>,
+}
+
+/// The outcome of an INSERT.
+pub(crate) struct Inserted {
+    pub(crate) count: u64,
+    pub(crate) message: String,
+    pub(crate) at: Timestamp,
+}
+
+impl Scripts {
+    /// Keeps the plan of a request if it is an INSERT … VALUES.
+    pub(in crate::script) fn remember_insert(&self, request: &ExecuteRequest, planned: &Planned) {
+        if let ([Step::Write(write)], true) = (&planned.steps[..], is_plain(request))
+            && let Some(values) = &write.values
+            && let Some((catalog, session)) = planned.shared_catalog().zip(planned.session_state())
+        {
+            let user = request.variables.get(USER).map(String::as_str);
+            let key = key_of(user, &request.session, session, values.shape().clone());
+            let mut write = WritePlan::clone(write);
+            // Its query has the first statement's values.
+            write.source = None;
+            let plan = InsertPlan {
+                catalog: Arc::downgrade(catalog),
+                session: Arc::downgrade(session),
+                role: planned.user.as_ref().map(|user| user.role),
+                write: Arc::new(write),
+                timeout: planned.timeouts.first().copied().flatten(),
+            };
+            lock(&self.inserts.0).put(key, Arc::new(plan));
+        }
+    }
+
+    /// Answers a request if it is a lookup or an INSERT that needs no planning. Returns the timestamp of
+    /// its write, or 0.
+    pub(in crate::script) async fn answer_unplanned(
+        &self,
+        request: &ExecuteRequest,
+        events: &Events,
+    ) -> Result<Option<Timestamp>, Stop> {
+        if self.answer_lookup(request, events).boxed().await? {
+            return Ok(Some(Timestamp::default()));
+        }
+        self.answer_insert(request, events).boxed().await
+    }
+
+    async fn answer_insert(
+        &self,
+        request: &ExecuteRequest,
+        events: &Events,
+    ) -> Result<Option<Timestamp>, Stop> {
+        let text = request.text.trim_start();
+        let is_insert =
+            text.get(.."INSERT".len()).is_some_and(|it| it.eq_ignore_ascii_case("INSERT"));
+        if !is_insert || !is_plain(request) || text.len() > TEXT_BYTES_MAX || text.contains("${") {
+            return Ok(None);
+        }
+        let statements = StatementText::split(text).unwrap_or_default();
+        let [statement] = &statements[..] else { return Ok(None) };
+        let Some(insert) = ValuesInsert::of(statement, &[]) else { return Ok(None) };
+        let (user, floor) =
+            (request.variables.get(USER).map(String::as_str), self.floors.of(request));
+        let inserted = tokio::select! {
+            biased;
+            () = events.closed() => return Err(Stop::Disconnected),
+            inserted = self.repeat_insert(&request.session, user, &floor, &insert).boxed() => inserted?,
+        };
+        let Some(Inserted { count, message, at }) = inserted else { return Ok(None) };
+        send(events, Event::Progress(Progress { rows_out: count, ..Progress::default() })).await?;
+        send(events, Event::Message(message)).await.map(|()| Some(at))
+    }
+
+    /// Runs an INSERT if one of its shape has been planned, and its values are easy to convert.
+    pub(crate) async fn repeat_insert(
+        &self,
+        session: &str,
+        user: Option<&str>,
+        floor: &Floor,
+        insert: &ValuesInsert<'_>,
+    ) -> Result<Option<Inserted>, Stop> {
+        let Some(plan) = self.insert_plan(session, user, &insert.shape).await? else {
+            return Ok(None);
+        };
+        let Some(timeline) = self.runner.timeline().if_open() else { return Ok(None) };
+        let values = plan.write.values.as_ref();
+        let Some(columns) = values.and_then(|it| it.columns(insert, self.node.clock.now_ms()))
+        else {
+            return Ok(None);
+        };
+        let rows = new_rows(&plan.write, &columns)?;
+        let is_tiny = row_bytes(&rows) < TINY_BYTES;
+        let writer = Writer::new(Arc::clone(&plan.write), timeline, self.node.connectors.clone());
+        let prepare = async {
+            let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();
+            let rows = if is_tiny { collect.await } else { offload(collect).await }?;
+            let guards = writer.lock_for(&rows, &self.key_locks).boxed().await?;
+            let prepare = writer.clone().prepare(rows, guards).boxed();
+            if is_tiny { prepare.await } else { offload(prepare).await }
+        };
+        let prepared = self.statements.with_timeout(plan.timeout, prepare.boxed()).await?;
+        let count = prepared.count;
+        let at = writer.commit(prepared).await?;
+        floor.raise(at);
+        Ok(Some(Inserted { count, message: confirmation(&plan.write, count), at }))
+    }
+
+    async fn insert_plan(
+        &self,
+        session: &str,
+        user: Option<&str>,
+        shape: &Shape,
+    ) -> Result<Option<Arc<InsertPlan>>, Stop> {
+        let state = self.planner.sessions.begin(session)?;
+        let key = key_of(user, session, &state, shape.clone());
+        let Some(plan) = lock(&self.inserts.0).get(&key).cloned() else { return Ok(None) };
+        let role = match user {
+            Some(user) => self.planner.users.role_of(user).await?,
+            None => None,
+        };
+        let catalog = self.planner.catalog.snapshot().await?;
+        let is_current = role == plan.role
+            && plan.catalog.as_ptr() == Arc::as_ptr(&catalog)
+            && (key.1.is_none() || plan.session.as_ptr() == Arc::as_ptr(&state));
+        Ok(is_current.then_some(plan))
+    }
+}
+
+/// Sessions without settings and temporary objects share their plans. The HTTP API has a new session
+/// for each request.
+fn key_of(user: Option<&str>, session: &str, state: &SessionState, shape: Shape) -> Key {
+    let session = (*state != SessionState::default()).then(|| session.to_owned());
+    (user.map(str::to_owned), session, shape)
+}
+
+/// Returns whether a request is a statement of a session, and asks for nothing else.
+fn is_plain(request: &ExecuteRequest) -> bool {
+    let ExecuteRequest { session, settings, job_name, restore, detached, from, .. } = request;
+    let is_restorable = *detached || !job_name.is_empty() || restore.is_some() || !from.is_empty();
+    !session.is_empty() && settings.is_empty() && !is_restorable
+}
