@@ -17,6 +17,7 @@ use rainstorm_sql_service::service::rows::{Columns, Execution};
 use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::catalog;
@@ -213,7 +214,7 @@ impl Client {
                 if limit == Some(rows) {
                     return self.out.send(&PortalSuspended::new());
                 }
-                self.out.complete(format!("SELECT {rows}"))?;
+                self.out.complete(format!("{} {rows}", cursor.verb))?;
             }
             Started::Fetch(name, count) => {
                 let wanted = limit.filter(|limit| count.is_none_or(|count| *limit < count));
@@ -244,8 +245,9 @@ impl Client {
     }
 
     async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
-        use Keyword::{DESC, DESCRIBE, EXPLAIN, RESET, SET, SHOW, USE};
-        let reads = matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE);
+        use Keyword::{DESC, DESCRIBE, EXPLAIN, FLUSH, RESET, SET, SHOW, USE};
+        let reads =
+            matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE | FLUSH);
         let execution = self.execute(sql, values).await?;
         if let Some(transaction) = &mut self.transaction {
             transaction.has_written |= !reads && !sql.is_query();
@@ -253,6 +255,10 @@ impl Client {
         Ok(match Cursor::open(execution, &mut self.out).await? {
             Opened::Rows(mut cursor) => {
                 cursor.columns = without_values(cursor.columns, sql, values)?;
+                // An unbounded INSERT returns the id of its job, as a query would.
+                let is_returning = |it: &Token| it.to_string().eq_ignore_ascii_case("RETURNING");
+                let verb = write_tag(sql).filter(|_| sql.tokens().any(is_returning));
+                cursor.verb = verb.unwrap_or(cursor.verb);
                 Started::Rows(cursor)
             }
             Opened::Finished { rows_written } => Started::Done(tag_of(sql, rows_written)),
@@ -358,17 +364,29 @@ fn no_cursor(name: &str) -> StatementError {
     StatementError::new(sql_state::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }
 
+/// Returns the words before the number of rows in the tag of INSERT, UPDATE or DELETE.
+fn write_tag(sql: &StatementText) -> Option<&'static str> {
+    sql.write_verb().map(|verb| match verb {
+        Keyword::UPDATE => "UPDATE",
+        Keyword::DELETE => "DELETE",
+        _ => "INSERT 0",
+    })
+}
+
 /// Returns the tag of a statement without a result, such as `CREATE TABLE`.
 fn tag_of(sql: &StatementText, rows_written: u64) -> String {
+    if let Some(words) = write_tag(sql) {
+        return format!("{words} {rows_written}");
+    }
     let words: Vec<_> = sql.tokens().take(6).map(|it| it.to_string().to_uppercase()).collect();
     let kind = words.iter().find_map(|word| match word.as_str() {
-        kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB") => Some(kind),
+        kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB" | "INDEX") => Some(kind),
         "MATERIALIZED" => Some("MATERIALIZED VIEW"),
         "USER" => Some("ROLE"),
         _ => None,
     });
     match (words.first().map_or("", String::as_str), kind) {
-        ("INSERT" | "EXECUTE" | "BEGIN", _) => format!("INSERT 0 {rows_written}"),
+        ("EXECUTE" | "BEGIN", _) => format!("INSERT 0 {rows_written}"),
         ("TRUNCATE", _) => "TRUNCATE TABLE".to_owned(),
         (verb @ ("CREATE" | "DROP" | "ALTER" | "STOP"), Some(kind)) => format!("{verb} {kind}"),
         (verb, _) => verb.to_owned(),

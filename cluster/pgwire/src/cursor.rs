@@ -21,6 +21,8 @@ const FLUSH_DELAY: Duration = Duration::from_millis(10);
 pub(super) struct Cursor {
     execution: Execution,
     pub(super) columns: Columns,
+    /// The words before the number of rows in its tag.
+    pub(super) verb: &'static str,
     /// Rows that have arrived and have not been sent.
     unsent: Option<RecordBatch>,
 }
@@ -37,7 +39,8 @@ impl Cursor {
         while let Some(output) = execution.next().await? {
             match output {
                 Output::Columns(columns) => {
-                    return Ok(Opened::Rows(Box::new(Self { execution, columns, unsent: None })));
+                    let cursor = Self { execution, columns, verb: "SELECT", unsent: None };
+                    return Ok(Opened::Rows(Box::new(cursor)));
                 }
                 Output::Warning(warning) => {
                     out.warning(&warning)?;

@@ -13,6 +13,7 @@ use pgwire::messages::extendedquery::{
 use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::Columns;
+use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 use tokio::sync::Semaphore;
 
@@ -127,9 +128,10 @@ impl Extended {
         if started.is_none() && matches!(&statement.command, Command::Sql(sql) if sql.is_query()) {
             *started = Some(client.start(&statement.command, values).await?);
         }
-        let columns = match started {
-            Some(started) => client.columns_of(started)?,
-            None => client.describe(&statement.command, values).await?,
+        let columns = match (started, &statement.command) {
+            (Some(started), _) => client.columns_of(started)?,
+            (None, Command::Sql(sql)) if Session::is_write_without_result(sql) => None,
+            (None, command) => client.describe(command, values).await?,
         };
         statement.remember(columns.as_ref());
         send_columns(columns.as_ref(), formats, client)

@@ -81,7 +81,7 @@ static OF_CATALOG: &[Function] = &[
     function("pg_database_size", &[TEXT], 1, INT8, |_| Ok(Datum::Null)),
     function("shobj_description", &[OID, TEXT], 2, TEXT, |_| Ok(Datum::Null)),
     function("pg_size_pretty", &[INT8], 1, TEXT, |it| Ok(pretty_size(it.int(0)).into())),
-    function("pg_get_expr", &[TEXT, OID, BOOL], 2, TEXT, |_| Ok(Datum::Null)),
+    function("pg_get_expr", &[TEXT, OID, BOOL], 2, TEXT, |it| Ok(it.text(0).into())),
     function("pg_get_ruledef", &[OID, BOOL], 1, TEXT, |_| Ok(Datum::Null)),
     function("pg_get_serial_sequence", &[TEXT, TEXT], 2, TEXT, |_| Ok(Datum::Null)),
     function("pg_get_statisticsobjdef_columns", &[OID], 1, TEXT, |_| Ok(Datum::Null)),

@@ -52,6 +52,8 @@ pub(super) struct Attribute {
     pub(super) type_oid: i64,
     pub(super) modifier: i64,
     pub(super) is_nullable: bool,
+    /// The SQL of its DEFAULT.
+    pub(super) default: Option<String>,
     pub(super) comment: Option<String>,
 }
 
@@ -164,6 +166,7 @@ impl Object {
             type_oid: types::oid_of(&kind.to_string()).unwrap_or_default(),
             modifier: -1,
             is_nullable: true,
+            default: None,
             comment: None,
         });
         Self {
@@ -228,6 +231,7 @@ impl Attribute {
             type_oid: Type::of_arrow(&data_type).oid().into(),
             modifier: Type::modifier(&data_type).into(),
             is_nullable: flag(columns, "is_nullable", row)?,
+            default: string(columns, "default", row),
             comment: string(columns, "comment", row),
         })
     }

@@ -8,7 +8,7 @@ use super::objects::{
     Attribute, Class, DATABASE, OWNER, Object, Objects, PUBLIC, SCHEMAS, hashed_oid,
 };
 use super::roles::Users;
-use super::tables::{PG_CLASS, Table};
+use super::tables::{PG_CATALOG, PG_CLASS, Table};
 use super::types::{self, DEFAULT_COLLATION, PgType};
 
 /// The access method under which a primary key is listed. Clients expect one that they know.
@@ -16,7 +16,8 @@ const BTREE: i64 = 403;
 const DATABASE_OID: i64 = 5;
 const TABLESPACE_OID: i64 = 1663;
 /// The tables whose rows are derived from the objects.
-const OF_OBJECTS: [&str; 13] = [
+const OF_OBJECTS: [&str; 14] = [
+    "pg_attrdef",
     "pg_attribute",
     "pg_class",
     "pg_constraint",
@@ -75,6 +76,7 @@ fn of_objects(table: &str, objects: &Objects) -> Vec<Vec<Datum>> {
     let of_class = |class| objects.iter().filter(move |object| object.class == class);
     let owned = |it: &Object, rest| [datums![&*it.schema, &*it.name, OWNER.1], rest].concat();
     match table {
+        "pg_attrdef" => objects.iter().flat_map(defaults).collect(),
         "pg_attribute" => attributes(objects),
         "pg_class" => objects.iter().map(class).chain(objects.keyed().map(index_class)).collect(),
         "pg_constraint" => objects.keyed().map(constraint).collect(),
@@ -166,7 +168,16 @@ fn attribute(relation: i64, (number, column): (i64, &Attribute)) -> Vec<Datum> {
         column.modifier,
         !column.is_nullable,
         of.map(|(of, _)| of.collation()),
+        column.default.is_some(),
     ]
+}
+
+fn defaults(table: &Object) -> impl Iterator<Item = Vec<Datum>> {
+    (1_i64..).zip(&table.columns).filter_map(|(number, column)| {
+        let sql = column.default.as_deref()?;
+        let oid = hashed_oid(&format!("{}.{}", table.full_name(), column.name));
+        Some(datums![oid, table.oid, number, sql])
+    })
 }
 
 fn key_numbers(table: &Object) -> Datum {
@@ -234,6 +245,8 @@ fn columns(object: &Object) -> impl Iterator<Item = Vec<Datum>> {
             of.map(|(of, is_array)| format!("{}{}", if is_array { "_" } else { "" }, of.name)),
             precision,
             scale,
+            PG_CATALOG,
+            column.default.as_deref(),
         ];
         named(object, rest)
     })

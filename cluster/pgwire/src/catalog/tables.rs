@@ -52,9 +52,10 @@ const fn standard(name: &'static str, columns: &'static str) -> Table {
 #[rustfmt::skip]
 pub(super) static ALL: &[Table] = &[
     table("pg_am", 2601, "oid oid, amname name, amtype text=i"),
+    table("pg_attrdef", 2604, "oid oid, adrelid oid, adnum int2, adbin text"),
     table("pg_attribute", 1249, "attrelid oid, attname name, atttypid oid, attlen int2, attnum int2,
-        attndims int4, atttypmod int4, attnotnull bool, attcollation oid, attstorage text=p,
-        attcompression text=, attstattarget int4=-1, atthasdef bool=f, atthasmissing bool=f,
+        attndims int4, atttypmod int4, attnotnull bool, attcollation oid, atthasdef bool,
+        attstorage text=p, attcompression text=, attstattarget int4=-1, atthasmissing bool=f,
         attidentity text=, attgenerated text=, attisdropped bool=f, attislocal bool=t,
         attinhcount int4=0, attacl text[], attoptions text[], attfdwoptions text[]"),
     table("pg_class", PG_CLASS, "oid oid, relname name, relnamespace oid, relkind text,
@@ -98,7 +99,7 @@ pub(super) static ALL: &[Table] = &[
 
     standard("columns", "table_catalog name, table_schema name, table_name name, column_name name,
         ordinal_position int4, is_nullable text, data_type text, udt_name name,
-        numeric_precision int4, numeric_scale int4, udt_schema name=pg_catalog, column_default text,
+        numeric_precision int4, numeric_scale int4, udt_schema name, column_default text,
         character_maximum_length int4, collation_name name, is_identity text=NO"),
     standard("key_column_usage", "constraint_catalog name, constraint_schema name,
         constraint_name name, table_catalog name, table_schema name, table_name name,
@@ -111,7 +112,6 @@ pub(super) static ALL: &[Table] = &[
     standard("views", "table_catalog name, table_schema name, table_name name,
         view_definition text"),
 
-    table("pg_attrdef", 2604, "oid oid, adrelid oid, adnum int2, adbin text"),
     table("pg_auth_members", 1261, "roleid oid, member oid, grantor oid, admin_option bool"),
     table("pg_enum", 3501, "oid oid, enumtypid oid, enumsortorder int4, enumlabel name"),
     table("pg_extension", 3079, "oid oid, extname name, extnamespace oid, extversion text"),
