@@ -8,6 +8,7 @@ mod directories;
 mod flink_statements;
 mod hint;
 mod indexes;
+mod mutable;
 mod timeline;
 
 use std::collections::BTreeMap;
