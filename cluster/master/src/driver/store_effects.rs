@@ -116,7 +116,7 @@ impl Driver {
                 (!positions.offsets.is_empty()).then_some((manifest.checkpoint.epoch, positions));
         }
         if let Some(view) = &mut self.view {
-            let commit = view.commit(manifest, output, self.held.as_ref());
+            let commit = view.commit(&manifest, output, self.held.as_ref());
             self.store_effect.spawn(commit.map_ok(|()| (None, Message::ManifestWritten)));
             return;
         }

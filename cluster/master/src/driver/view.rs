@@ -135,7 +135,7 @@ impl View {
     /// and with `Invalid` if the job must end.
     pub(super) fn commit(
         &mut self,
-        manifest: Arc<Manifest>,
+        manifest: &Arc<Manifest>,
         output: Vec<Committable>,
         held: Option<&HeldHead>,
     ) -> impl Future<Output = Result<()>> + Send + use<> {
@@ -150,7 +150,7 @@ impl View {
                 Ok(ViewCommit { tick, number, manifest: json?.into(), parts, is_restless })
             })
         });
-        if let Some(earlier) = self.manifest.replace(Arc::clone(&manifest)) {
+        if let Some(earlier) = self.manifest.replace(Arc::clone(manifest)) {
             let files: BTreeSet<_> = manifest.files().collect();
             self.has_garbage |= earlier.files().any(|file| !files.contains(file));
         }

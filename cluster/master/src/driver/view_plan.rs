@@ -33,7 +33,7 @@ impl ViewPlan {
             SinkTarget::Connector { options, .. } => {
                 Some((spec.id, ManagedSink::of(options).ok()??))
             }
-            _ => None,
+            SinkTarget::Client => None,
         })?;
         let sources = || graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let operators = || graph.stages.iter().flat_map(|it| &it.chain).map(|node| &node.spec);

@@ -62,8 +62,9 @@ pub(super) async fn save_system_files(
     let cluster_id = running_cluster_id(target, context).await?;
     let source = source_of(&open_files(target, context).await?);
     // The timeline names files of changes, which are deleted soon after they are written.
-    let is_change = |path: &str| path.starts_with("tables/") && path.contains("/_changes/");
-    let is_system = |path: &str| is_system_path(&path.into()) || is_change(path);
+    let is_system = |path: &str| {
+        is_system_path(&path.into()) || path.starts_with("tables/") && path.contains("/_changes/")
+    };
     let report = reporter(file.display().to_string());
     let summary = source.save_to_file(cluster_id, is_system, file, &report).await?;
     drop(report);

@@ -103,7 +103,9 @@ impl Scripts {
         if !Arc::ptr_eq(&snapshot, &index.snapshot) {
             let builds = index.advance(snapshot);
             self.views.wake_outdated(&index);
-            builds.iter().for_each(|name| _ = self.reconcile(name));
+            for name in builds {
+                self.reconcile(&name);
+            }
         }
         Ok(index)
     }

@@ -210,7 +210,8 @@ impl Scripts {
         }
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let timeline = self.runner.timeline().timeline().await?;
-        for (view, record) in Vec::from_iter(catalog.materialized_views()) {
+        let views: Vec<_> = catalog.materialized_views().collect();
+        for (view, record) in views {
             let url = url_of(&record.build_name(record.build));
             let is_ticked = timeline.as_ref().is_some_and(|timeline| timeline.is_view(&url));
             for name in record.followed {
