@@ -7,6 +7,7 @@ use arrow::array::ArrayRef;
 use datafusion::logical_expr::Expr;
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, ExportSpec};
 use rainstorm_core::connector::lookup::{LookupSource, ReloadedTable};
+use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, Source, SourceMode,
     SourceRef, TableOptions,
@@ -25,6 +26,7 @@ use super::source::file_metadata;
 use super::source::sequence::FileSequence;
 use super::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 use super::{FilesystemSink, FilesystemSource};
+use crate::managed::{pin_files, rows_source};
 use crate::upserts::{Upserts, lines_of};
 
 type Values = BTreeMap<String, String>;
@@ -101,8 +103,14 @@ impl Connector for Filesystem {
         if let Some(source) = ticked_source(spec, context) {
             return Ok(source);
         }
+        if let Some(rows) = rows_source(spec, context)? {
+            return Ok(rows);
+        }
+        let spec = &mut spec.clone();
+        let pinned = pin_files(spec, context)?;
         let lines = lines_of(spec);
-        let files = Arc::new(FilesystemSource::from_spec(lines.as_ref().unwrap_or(spec), context)?);
+        let files = FilesystemSource::from_spec(lines.as_ref().unwrap_or(&*spec), context)?;
+        let files = Arc::new(files.pinned_to(pinned));
         let is_ordered = files.has_changes() || lines.is_some() || spec.request().feeds_lookups;
         // A pipe is one split already.
         let source: SourceRef =
@@ -123,7 +131,12 @@ impl Connector for Filesystem {
         _keys: &[usize],
         context: &ConnectorContext,
     ) -> OptionResult<Box<dyn LookupSource>> {
-        let (options, source) = (Options::new(&spec.options), self.source(spec, context)?);
+        let mut spec = spec.clone();
+        if let Some(mark) = ManagedScan::of(&spec.options)? {
+            // Each reload lists the files again.
+            ManagedScan { files: None, ..mark }.add_to(&mut spec.options);
+        }
+        let (options, source) = (Options::new(&spec.options), self.source(&spec, context)?);
         if !source.bounded() || super::is_read_once(&spec.options) {
             return Err(options
                 .error(&LOOKUP_TTL, "needs files that can be read again and are not followed"));

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
+use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::storage::{Storage, s3};
 use rainstorm_core::{Error, Result};
@@ -76,6 +77,11 @@ impl TableRoot {
     /// Returns whether the cluster stores its own data in this directory.
     pub(super) fn is_system_directory(&self) -> bool {
         is_system_directory(&self.scheme, &self.path)
+    }
+
+    /// Returns whether this is the directory of a table without a connector, or of a view.
+    pub(super) fn is_managed(&self) -> bool {
+        self.scheme == SDFS && is_managed_directory(&self.display(&self.path))
     }
 
     /// Returns the directories above this one, the root first. On S3, the root is the bucket.

@@ -7,8 +7,12 @@
 //! Maintenance reads a `snapshot` of the log and publishes edits to it. `splice` copies rows into a
 //! new file and records their `provenance`. `retire` takes replaced files out of sight, to the
 //! `locations` where readers still find them, and deletes them later.
+//!
+//! The timeline adds its changes to a managed relation with a `flush`. `state` is what every commit
+//! repeats.
 
 pub(crate) mod committer;
+pub(crate) mod flush;
 pub(crate) mod locations;
 pub(crate) mod log;
 mod log_files;
@@ -21,5 +25,6 @@ pub(crate) mod record;
 mod retire;
 pub(crate) mod snapshot;
 pub(crate) mod splice;
+pub(crate) mod state;
 #[cfg(test)]
 mod tests;

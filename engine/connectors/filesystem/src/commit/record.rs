@@ -1,7 +1,5 @@
 //! A commit record and its JSON encoding.
 
-use std::collections::BTreeSet;
-
 use rainstorm_base::format::Format;
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::CommitId;
@@ -9,9 +7,14 @@ use rainstorm_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::state::LogState;
+
 /// The format of commits and packs. Version 2 adds [`Change::Replace`]. Version 3 adds
 /// compaction, removal and adoption.
 pub(crate) const FORMAT: Format = Format::new("commit", 3);
+/// The job and the sink in the author of every flush. The sink of a real job is a number.
+pub(crate) const FLUSH_JOB: &str = "timeline";
+const FLUSH_SINK: &str = "flush";
 
 /// A file of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +80,14 @@ pub(crate) struct Rewritten {
     pub(crate) folded: Option<Vec<Author>>,
 }
 
+/// What a copy of a file without its deleted rows keeps of that file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Place {
+    pub(crate) origin: Origin,
+    /// When its newest rows were committed, if that is known.
+    pub(crate) time_ms: Option<TimestampMs>,
+}
+
 /// A file that a commit adds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Added {
@@ -84,6 +95,7 @@ pub(crate) struct Added {
     /// Its index in the commit as published. A pack omits the files that have left the table.
     pub(crate) index: u64,
     pub(crate) rewritten: Option<Box<Rewritten>>,
+    pub(crate) place: Option<Place>,
 }
 
 impl Added {
@@ -95,6 +107,9 @@ impl Added {
         if let Some(rewritten) = &self.rewritten {
             json["rewritten"] = json!(rewritten);
         }
+        if let Some(place) = &self.place {
+            json["place"] = json!(place);
+        }
         json
     }
 
@@ -103,82 +118,8 @@ impl Added {
             file: TableFile::of_json(value)?,
             index: value.get("index").and_then(Value::as_u64).unwrap_or(place),
             rewritten: value.get("rewritten").map(Box::deserialize).transpose().ok()?,
+            place: value.get("place").map(Place::deserialize).transpose().ok()?,
         })
-    }
-}
-
-/// The parts of a table's definition that compaction must not take from another definition.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct WriterSettings {
-    /// The sorted names of the primary key's columns, once the table has been written as upserts.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) key: Vec<String>,
-    /// The hash of the name and type of each column, in an upsert table of text files.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) columns: BTreeSet<u32>,
-    /// Whether CSV files begin with a header, if that is the same for all.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) has_header: Option<bool>,
-    /// The commit from which on all sinks have had these settings.
-    pub(crate) since: u64,
-}
-
-impl WriterSettings {
-    /// Makes these the settings of commit `number`, which follows a commit with those in `last`.
-    pub(crate) fn follow(&mut self, last: &Self, number: u64) {
-        // A definition without a key may write the lines of an upsert table.
-        if self.key.is_empty() {
-            self.key.clone_from(&last.key);
-        }
-        // A job that began before a column was added still writes the same table.
-        if self.columns.is_subset(&last.columns) && self.key == last.key {
-            self.columns.clone_from(&last.columns);
-        }
-        let is_same = self.key == last.key
-            && self.has_header == last.has_header
-            && self.columns.is_superset(&last.columns);
-        self.since = if is_same { last.since } else { number };
-    }
-}
-
-/// The state of the whole log, which each commit repeats, so that any part of the log has it.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct LogState {
-    /// Identifies the log. A log that release 0.1.0 created has none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) id: Option<String>,
-    /// Whether the log needs version 3. All later commits then have it, so that an older release
-    /// refuses the table whichever commits it reads.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_maintained: bool,
-    /// The last commit that has lost rows to a [`Change::Remove`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) removed_until: Option<u64>,
-    /// The last commit that took rows out of the table: an overwrite, a removal or a rollback.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) last_removal: Option<u64>,
-    /// The last commit with a deletion that a compaction by key has dropped.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) dropped_until: Option<u64>,
-    /// The settings of the sink that has committed last. Release 0.1.0 did not record them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) writer: Option<WriterSettings>,
-}
-
-impl LogState {
-    /// Includes what another commit says.
-    pub(crate) fn merge(&mut self, other: &Self) {
-        self.id = other.id.clone().or(self.id.take());
-        self.is_maintained |= other.is_maintained;
-        self.removed_until = self.removed_until.max(other.removed_until);
-        self.last_removal = self.last_removal.max(other.last_removal);
-        self.dropped_until = self.dropped_until.max(other.dropped_until);
-        let order = |state: &Self| state.writer.as_ref().map(|it| (it.since, it.columns.len()));
-        if order(other) > order(self) {
-            self.writer.clone_from(&other.writer);
-        }
     }
 }
 
@@ -201,6 +142,15 @@ impl Author {
             generation: id.generation.0,
             epoch: id.epoch.0,
         }
+    }
+
+    /// Returns the author of every flush, which no rollback undoes.
+    pub(crate) fn of_flush() -> Self {
+        Self { job: FLUSH_JOB.to_owned(), sink: FLUSH_SINK.to_owned(), generation: 0, epoch: 0 }
+    }
+
+    pub(crate) fn is_flush(&self) -> bool {
+        self.sink == FLUSH_SINK
     }
 
     fn to_json(&self) -> Value {
@@ -346,7 +296,9 @@ impl Commit {
         Self {
             author,
             change,
-            files: files.map(|(file, index)| Added { file, index, rewritten: None }).collect(),
+            files: files
+                .map(|(file, index)| Added { file, index, rewritten: None, place: None })
+                .collect(),
             time_ms: Some(now_ms),
             log: LogState::default(),
             reason: None,

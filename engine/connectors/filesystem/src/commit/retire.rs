@@ -41,7 +41,7 @@ const REWRITTEN: [&str; 3] = ["compacted-", "base-", "deleted-"];
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct EditRecord {
     version: u32,
-    /// The rewritten files that it adds.
+    /// The rewritten or flushed files that it adds.
     adds: Vec<String>,
     /// The files that it removes, each with whether it is a rewritten file.
     removes: BTreeMap<String, bool>,

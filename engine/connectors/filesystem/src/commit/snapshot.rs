@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
+use object_store::ObjectStoreExt as _;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 
@@ -13,7 +14,7 @@ use super::record::{Added, Author, Change, Commit, Reason, Rewritten, TableFile}
 use super::retire::{self, EditRecord};
 use super::{locations, ownership};
 use crate::file_format::FileFormat;
-use crate::sink::writer::join;
+use crate::sink::writer::{Staged, join};
 use crate::table_root::TableRoot;
 
 /// A change to the files of a table that is not the output of a job.
@@ -182,20 +183,26 @@ impl Snapshot {
             let removed = self.entries().into_iter().filter(|it| names.contains(it.name));
             commit.log.removed_until = removed.map(|entry| entry.last_commit).max();
         }
-        self.publish_if(commit, |_| true, now_ms).await
+        self.publish_if(commit, &[], |_| true, now_ms).await
     }
 
-    /// Publishes a commit, as long as it conflicts with no other and `holds` for the log.
+    /// Publishes a commit, as long as it conflicts with no other and `holds` for the log. The files
+    /// among its new ones that are `staged` get their names first.
     pub(super) async fn publish_if(
         &mut self,
         commit: Commit,
+        staged: &[Staged],
         holds: impl Fn(&CommitLog) -> bool,
         now_ms: TimestampMs,
     ) -> Result<bool> {
-        let record = self.record_of(&commit).await?;
+        let record = self.record_of(&commit, staged).await?;
         let pending = record.announce(&self.root, now_ms).await?;
-        let mut published = None;
-        while published.is_none() && holds(&self.log) && self.admits(&commit).await? {
+        let (mut published, moved) = (None, self.move_all(staged).await);
+        while moved.is_ok()
+            && published.is_none()
+            && holds(&self.log)
+            && self.admits(&commit).await?
+        {
             published = self.log.try_publish(&self.root, commit.clone()).await?;
         }
         if let Some(pending) = pending {
@@ -204,7 +211,17 @@ impl Snapshot {
         if let Some(number) = published {
             pack(&self.root, number).await;
         }
-        Ok(published.is_some())
+        moved.map(|()| published.is_some())
+    }
+
+    async fn move_all(&self, staged: &[Staged]) -> Result<()> {
+        for Staged { name, file } in staged {
+            let (from, to) = (join(&self.root.path, name)?, join(&self.root.path, &file.name)?);
+            let moved = self.root.store.rename(&from, &to).await;
+            let action = || format!("move '{}' into its table", self.root.display(&from));
+            moved.map_err(|error| Error::storage(action(), error))?;
+        }
+        Ok(())
     }
 
     /// Returns whether the files that a commit removes are in the table, and those that it adds
@@ -227,7 +244,7 @@ impl Snapshot {
 
     /// Lists the files that must be renamed after a commit. Adopted files that are not the table's
     /// own stay where they are.
-    async fn record_of(&self, commit: &Commit) -> Result<EditRecord> {
+    async fn record_of(&self, commit: &Commit, staged: &[Staged]) -> Result<EditRecord> {
         let names: HashSet<&str> = commit.removes.iter().map(String::as_str).collect();
         let mut removed = self.entries();
         removed.retain(|entry| names.contains(entry.name));
@@ -238,7 +255,8 @@ impl Snapshot {
         let removes: BTreeMap<_, _> =
             removed.iter().map(|it| (it.name.to_owned(), it.rewritten.is_some())).collect();
         let rewritten = commit.files.iter().filter(|added| added.rewritten.is_some());
-        Ok(EditRecord::new(rewritten.map(|added| added.file.name.clone()).collect(), removes))
+        let adds = rewritten.map(|added| &added.file).chain(staged.iter().map(|it| &it.file));
+        Ok(EditRecord::new(adds.map(|file| file.name.clone()).collect(), removes))
     }
 
     /// Finishes interrupted edits, and deletes the files whose grace period has ended and the

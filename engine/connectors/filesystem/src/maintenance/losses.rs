@@ -83,6 +83,9 @@ pub(super) async fn find(
     sink: &str,
     checkpoint: u64,
 ) -> Result<Option<String>> {
+    if snapshot.log().end().updated_after(job, sink, checkpoint) >= Some(checkpoint) {
+        return Ok(Some("an UPDATE or DELETE has changed the table since".to_owned()));
+    }
     let root = snapshot.root();
     let covers = |loss: &Loss| {
         loss.job == job && loss.sink == sink && (loss.first..=loss.last).contains(&checkpoint)

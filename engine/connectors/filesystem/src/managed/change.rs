@@ -1,14 +1,19 @@
 //! The changes of a relation at one timestamp.
 
+use std::sync::Arc;
+
 use arrow::datatypes::SchemaRef;
-use futures::stream::BoxStream;
-use rainstorm_core::Result;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::part::Part;
+use super::rows::input::Input;
+use super::rows::{Limits, cancel};
 
 /// The changes of a relation at one timestamp, or the merged ones of several.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -35,9 +40,21 @@ pub struct Change {
 /// If no part has a retraction, the rows keep their order. Otherwise no row is both retracted and
 /// inserted, and the retractions come first.
 pub fn net(
-    _parts: Vec<Part>,
-    _columns: &SchemaRef,
-    _context: &ConnectorContext,
+    parts: Vec<Part>,
+    columns: &SchemaRef,
+    context: &ConnectorContext,
 ) -> BoxStream<'static, Result<Batch>> {
-    todo!()
+    let inputs: Vec<Input> =
+        Part::coalesce(parts).iter().map(|part| part.input(None, context)).collect();
+    let (columns, limits) = (Arc::clone(columns), Limits::of(context));
+    let batches = async move {
+        let inputs = cancel(inputs, &columns, limits).await?;
+        Ok::<_, Error>(Input::read_all(retractions_first(&inputs), &columns))
+    };
+    stream::once(batches).try_flatten().boxed()
+}
+
+/// Returns the retractions of all inputs, followed by their insertions.
+pub(super) fn retractions_first(inputs: &[Input]) -> Vec<Input> {
+    inputs.iter().map(Input::retractions).chain(inputs.iter().map(Input::insertions)).collect()
 }

@@ -1,24 +1,34 @@
 //! The rows of managed relations: files in the table format, and the recent changes.
 //!
 //! - `part`, `change`: weighted rows, inline or in a file, and those of one timestamp
+//! - `writer`: collects rows into parts
+//! - `rows`: compares rows in bounded memory
 //! - `stored`: a relation's files, and how changes get into them
-//! - `snapshot`: the rows at one timestamp
+//! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
 //! - `client`: what workers ask the leader
 //! - `ticked`, `updates`, `sink`: the managed inputs and the output of a view
 
 mod change;
 mod client;
 mod part;
+mod rows;
+mod scan;
 mod sink;
 mod snapshot;
 mod stored;
 mod ticked;
 mod updates;
+mod writer;
 
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
-pub use self::part::{ChangeFile, Part, PartWriter};
+pub use self::part::{ChangeFile, Part};
+pub use self::rows::Limits;
+pub use self::rows::columns::conform;
+pub use self::rows::encoder::RowEncoder;
+pub(crate) use self::scan::source::{pin_files, rows_source};
 pub(crate) use self::sink::view_sink;
 pub use self::snapshot::{RowSource, Snapshot, StatementRows};
 pub use self::stored::{Difference, Files, StoredTable};
 pub(crate) use self::ticked::ticked_source;
+pub use self::writer::PartWriter;

@@ -12,7 +12,8 @@ use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Error, Result};
 
-use super::part::{Part, PartWriter};
+use super::part::Part;
+use super::writer::PartWriter;
 
 /// Returns the sink of a view, or `None` if the spec is that of another table.
 pub(crate) fn view_sink(spec: &SinkSpec, context: &ConnectorContext) -> Option<SinkRef> {

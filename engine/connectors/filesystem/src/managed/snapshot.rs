@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use futures::stream::BoxStream;
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::connector::{ConnectorContext, SourceRef};
@@ -14,6 +15,9 @@ use rainstorm_core::graph::SourceSpec;
 use serde::{Deserialize, Serialize};
 
 use super::change::Change;
+use super::part::Part;
+use super::scan::source::RowsSource;
+use super::scan::{Scan, ScanSpec};
 use super::stored::Files;
 
 /// The rows of a relation at one timestamp: those of its files, plus later changes.
@@ -37,10 +41,24 @@ impl Snapshot {
     /// of their insertion.
     pub fn read(
         &self,
-        _columns: &SchemaRef,
-        _context: &ConnectorContext,
+        columns: &SchemaRef,
+        context: &ConnectorContext,
     ) -> BoxStream<'static, Result<RecordBatch>> {
-        todo!()
+        match Scan::new(&ScanSpec::of_columns(&self.relation, columns), self, context) {
+            Ok(scan) => Arc::new(scan).read(),
+            Err(error) => stream::iter([Err(error)]).boxed(),
+        }
+    }
+
+    /// Returns the rows of files without later changes.
+    pub(super) fn of_files(relation: &Arc<Definition>, files: Files) -> Self {
+        let (relation, changed) = (Arc::clone(relation), files.at);
+        Self { relation, changed, files: Arc::new(files), changes: Vec::new(), end_row: 0 }
+    }
+
+    /// Returns the parts of its changes, oldest first.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &Part> {
+        self.changes.iter().flat_map(|change| &change.parts)
     }
 }
 
@@ -54,8 +72,8 @@ pub trait RowSource: Debug + Send + Sync {
 }
 
 impl RowSource for Snapshot {
-    fn source(&self, _spec: &SourceSpec, _context: &ConnectorContext) -> Result<SourceRef> {
-        todo!()
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
+        Ok(Arc::new(RowsSource::in_process(spec, self, context)))
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod spool;
 mod tests;
 pub(crate) mod writer;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -28,9 +29,12 @@ use self::encoder::PartEncoder;
 use self::sequence::Sequence;
 use self::writer::{Names, STAGING, TableWriter};
 use super::commit::committer::{Committer, CommitterState};
+use super::commit::flush::Flush;
 use super::commit::log::{CommitLog, Since};
 use super::commit::overwrite::{Base, Overwrite};
-use super::commit::record::WriterSettings;
+use super::commit::record::folders;
+use super::commit::snapshot::Snapshot;
+use super::commit::state::WriterSettings;
 use super::compaction::keyed::{column_hashes, key_names};
 use super::maintenance::Maintainer;
 use super::options::Options;
@@ -163,6 +167,43 @@ impl FilesystemSink {
         Ok(())
     }
 
+    /// Creates a writer whose files have these names.
+    pub(crate) async fn table_writer(&self, root: TableRoot, names: Names) -> Result<TableWriter> {
+        let (mut options, context) = (self.options.clone(), self.context.clone());
+        if let Some(commit) = options.commit.as_mut().filter(|_| self.overwrite.is_some()) {
+            // All partitions are published, and complete, at the end.
+            commit.trigger = Trigger::Published;
+        }
+        let (schema, partition_by) = (&self.schema, &self.partition_by);
+        let is_numbered = self.has_upserts && options.format == Format::Parquet;
+        let sequence = if is_numbered { Sequence::open(&root).await? } else { None };
+        TableWriter::new(root, options, context, schema, partition_by, names, sequence)
+    }
+
+    /// Reads the table's commit log.
+    pub(crate) async fn log(&self) -> Result<Snapshot> {
+        Snapshot::read(&self.root()?, self.options.format).await
+    }
+
+    /// Commits a flush if `holds` for the log. Its partitions are complete, as after a bounded job.
+    pub(crate) async fn commit_flush(
+        &self,
+        log: &mut Snapshot,
+        flush: &Flush,
+        committables: &[Committable],
+        holds: impl Fn(&CommitLog) -> bool,
+    ) -> Result<bool> {
+        let root = self.root()?;
+        sequence::raise_floor(&root, committables).await?;
+        let committer = self.committer(&root);
+        if !log.publish_flush(flush, &self.settings, holds, committer.now_ms).await? {
+            return Ok(false);
+        }
+        let names = flush.files.iter().map(|(staged, _)| staged.file.name.as_str());
+        let partitions: BTreeSet<&str> = folders(names).collect();
+        committer.mark_complete(partitions).await.map(|()| true)
+    }
+
     fn committer<'a>(&'a self, root: &'a TableRoot) -> Committer<'a> {
         Committer {
             root,
@@ -213,17 +254,7 @@ impl Sink for FilesystemSink {
             staging: format!("{STAGING}/{}/{attempt}", self.id),
             writer: format!("{attempt}-{subtask}"),
         };
-        let (mut options, context) = (self.options.clone(), self.context.clone());
-        if let Some(commit) = options.commit.as_mut().filter(|_| self.overwrite.is_some()) {
-            // All partitions are published, and complete, at the end.
-            commit.trigger = Trigger::Published;
-        }
-        let (schema, partition_by) = (&self.schema, &self.partition_by);
-        let is_numbered = self.has_upserts && options.format == Format::Parquet;
-        let sequence = if is_numbered { Sequence::open(&root).await? } else { None };
-        let writer =
-            TableWriter::new(root, options, context, schema, partition_by, names, sequence)?;
-        Ok(Box::new(writer))
+        Ok(Box::new(self.table_writer(root, names).await?))
     }
 
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {

@@ -13,6 +13,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Malformed, RowOrigins};
 
 use crate::commit::names;
+use crate::commit::record::FLUSH_JOB;
 
 /// How many rows of a file are logged if their fields were replaced with NULL.
 const LOGGED_ROWS: u64 = 5;
@@ -65,9 +66,9 @@ impl FileContext {
         Self { name: name.into(), projection, policy, logged_rows: AtomicU64::new(0) }
     }
 
-    /// Returns whether the file is a concatenation of others.
+    /// Returns whether the file is a concatenation of others, or has the rows of several statements.
     pub(super) fn is_compacted(&self) -> bool {
-        names::is_compacted(&self.name)
+        names::is_compacted(&self.name) || names::job_of(&self.name) == Some(FLUSH_JOB)
     }
 
     /// Returns whether the bytes of records are needed, for a dead-letter table.

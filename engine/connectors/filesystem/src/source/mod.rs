@@ -72,6 +72,8 @@ pub struct FilesystemSource {
     context: ConnectorContext,
     relocator: Relocator,
     claims: Claims,
+    /// The splits of a bounded table, if they are known without a listing.
+    pinned: Option<Vec<Split>>,
 }
 
 impl FilesystemSource {
@@ -113,7 +115,13 @@ impl FilesystemSource {
             context: context.clone(),
             relocator: Relocator::default(),
             claims: Claims::default(),
+            pinned: None,
         })
+    }
+
+    /// Makes a bounded source read these splits, if they are given, instead of listing its files.
+    pub(crate) fn pinned_to(self, pinned: Option<Vec<Split>>) -> Self {
+        Self { pinned, ..self }
     }
 
     /// Returns whether the files hold changes.
@@ -220,6 +228,9 @@ impl Source for FilesystemSource {
             } else {
                 DirectoryMonitor::unknown(is_one)
             });
+        }
+        if let Some(splits) = &self.pinned {
+            return Ok(splits.clone());
         }
         if self.input.is_some() {
             let position = Position::default().print();

@@ -11,6 +11,7 @@ use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conjunction};
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::TableOptions;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::wording::function_names::EQUAL_NANS;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Predicate};
@@ -33,10 +34,14 @@ const COMPARISONS: &[Operator] = &[
 
 /// Returns whether a filter can be pushed down: it only compares columns and constants, and the
 /// table is bounded and in Parquet. An unbounded table needs all its rows to advance the watermark.
+/// The rows of a managed relation are filtered in any format.
 #[must_use]
 pub fn enforces(table: &TableOptions, filter: &Expr) -> bool {
     let is_parquet = |options: &Options| options.format == Format::Parquet;
-    Options::parse(&table.options).is_ok_and(|it| is_parquet(&it) && it.monitor.is_none())
+    let reads_rows =
+        || ManagedScan::of(&table.options).ok().flatten().is_some_and(|it| it.reads == Reads::Rows);
+    Options::parse(&table.options)
+        .is_ok_and(|it| it.monitor.is_none() && (is_parquet(&it) || reads_rows()))
         && !filter.column_refs().is_empty()
         && is_comparison(filter, &table.table_schema)
 }

@@ -15,7 +15,9 @@ use rainstorm_core::{Error, Generation, OperatorId, Result};
 
 use super::log::{CommitLog, LogEnd, Since, first_commit};
 use super::log_files::pack;
-use super::record::{Author, Change, Commit, CommitTimes, WriterSettings, folders};
+use super::record::{Author, Change, Commit, CommitTimes, folders};
+use super::retire::EditRecord;
+use super::state::WriterSettings;
 use crate::file_format::FileFormat;
 use crate::partition::commit::PartitionCommit;
 use crate::sink::name_limits::check_length;
@@ -180,10 +182,8 @@ impl Committer<'_> {
     ) -> Result<()> {
         let Some(partitions) = self.partitions else { return Ok(()) };
         if !partitions.follows_time() {
-            for folder in added {
-                self.put_mark(&join(&self.root.path, &mark_in(folder, partitions))?).await?;
-            }
-            return Ok(());
+            let added = added.iter().map(String::as_str).collect();
+            return self.mark_complete(added).await;
         }
         for folder in added {
             known.begun.entry(folder.clone()).or_insert(self.now_ms);
@@ -201,6 +201,15 @@ impl Committer<'_> {
                 self.put_mark(&path).await?;
             }
             known.open.remove(&folder);
+        }
+        Ok(())
+    }
+
+    /// Writes the success files of these partitions, if the table has such files.
+    pub(crate) async fn mark_complete(&self, folders: BTreeSet<&str>) -> Result<()> {
+        let Some(partitions) = self.partitions else { return Ok(()) };
+        for folder in folders {
+            self.put_mark(&join(&self.root.path, &mark_in(folder, partitions))?).await?;
         }
         Ok(())
     }
@@ -250,6 +259,14 @@ impl Committer<'_> {
     fn attempt_of(&self, name: &str, id: &CommitId) -> Option<AttemptNumber> {
         let staging = format!("{STAGING}/{}/", self.sink);
         attempt_of_folder(name.strip_prefix(&staging)?.split('/').next()?, id.job.as_str())
+    }
+
+    /// Takes files that have left a managed relation out of sight, each with whether it is a rewritten
+    /// file. Readers at earlier timestamps still need them, so a sweep deletes them later.
+    async fn retire(&self, log: &CommitLog, files: BTreeMap<String, bool>) -> Result<()> {
+        let record = EditRecord::new(Vec::new(), files);
+        let Some(pending) = record.announce(self.root, self.now_ms).await? else { return Ok(()) };
+        record.finish(self.root, log, &pending, self.now_ms).await
     }
 
     async fn delete(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Result<()> {

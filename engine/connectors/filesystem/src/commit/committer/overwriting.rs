@@ -7,7 +7,7 @@
 //! <generation>-<checkpoint>   the files that were staged for that checkpoint
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
@@ -17,7 +17,7 @@ use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Epoch, Error, Generation, JobId, Result};
 use serde_json::{Value, json};
 
-use super::{Committer, mark_in};
+use super::Committer;
 use crate::commit::locations::unplaced;
 use crate::commit::log::{CommitLog, Entry, Since};
 use crate::commit::overwrite::{Base, Overwrite};
@@ -84,12 +84,8 @@ impl Committer<'_> {
         }
         let (published, warning) = self.replace(overwrite, &mut log, id, &staged).await?;
         let author = Author::new(id, self.sink);
-        if let Some(partitions) = self.partitions {
-            for folder in log.folders_of(&author) {
-                self.put_mark(&join(&self.root.path, &mark_in(folder, partitions))?).await?;
-            }
-        }
-        self.delete_replaced(log.replaced_by(&author)).await?;
+        self.mark_complete(log.folders_of(&author)).await?;
+        self.delete_replaced(&log, log.replaced_by(&author)).await?;
         self.pack(published).await;
         self.clean_up(id).await?;
         Ok(warning)
@@ -146,16 +142,22 @@ impl Committer<'_> {
         Ok((None, warning))
     }
 
-    async fn delete_replaced(&self, replaced: Vec<Entry<'_>>) -> Result<()> {
+    async fn delete_replaced(&self, log: &CommitLog, replaced: Vec<Entry<'_>>) -> Result<()> {
         let (mut adopted, mut names) = (Vec::new(), Vec::new());
-        let mut hidden = Vec::new();
+        let (mut hidden, mut rewritten) = (Vec::new(), BTreeSet::new());
         for entry in replaced {
             if entry.rewritten.is_some() {
                 hidden.extend([unplaced(entry.name), provenance::name_of(entry.name)]);
+                rewritten.insert(entry.name);
             }
             if entry.is_adopted { adopted.push(entry.name) } else { names.push(entry.name) }
         }
         names.extend(deletable(self.root, self.format, adopted).await?);
+        if self.root.is_managed() {
+            let files = names.into_iter().map(|name| (name.to_owned(), rewritten.contains(name)));
+            let files = files.collect();
+            return self.retire(log, files).await;
+        }
         self.delete(names).await?;
         self.delete(hidden).await
     }

@@ -27,7 +27,14 @@ impl Committer<'_> {
         let mut missing = None;
         for _ in 0..ATTEMPTS_MAX {
             if snapshot.log.end().contains(&author) {
-                return self.delete(snapshot.log.undone_by(&author)).await;
+                return self.delete_undone(&snapshot.log, &author).await;
+            }
+            let Author { job, sink, epoch, .. } = &author;
+            if snapshot.log.end().updated_after(job, sink, *epoch) > Some(*epoch) {
+                return Err(Error::Restore {
+                    what: format!("the table at '{}' to checkpoint {epoch}", self.root.url()),
+                    reason: "an UPDATE or DELETE has changed it since".to_owned(),
+                });
             }
             let commit = match self.roll_back_commit(&snapshot.log, &author).await? {
                 Ok(commit) => commit,
@@ -46,10 +53,19 @@ impl Committer<'_> {
                 !log.end().contains(&author)
                     && suspects(log, &author).iter().all(|it| examined.contains(it.name))
             };
-            snapshot.publish_if(commit, holds, self.now_ms).await?;
+            snapshot.publish_if(commit, &[], holds, self.now_ms).await?;
         }
         let url = self.root.url();
         Err(Error::Invalid(format!("cannot roll back '{url}': other jobs keep compacting it")))
+    }
+
+    async fn delete_undone(&self, log: &CommitLog, author: &Author) -> Result<()> {
+        let names = log.undone_by(author);
+        if !self.root.is_managed() {
+            return self.delete(names).await;
+        }
+        let files = names.into_iter().map(|name| (name.to_owned(), false)).collect();
+        self.retire(log, files).await
     }
 
     /// Builds the commit, or returns the name of a file that it needs and that is gone.

@@ -7,7 +7,8 @@ use rainstorm_core::Result;
 use super::{CommitLog, Since};
 use crate::commit::log_files::{create, exists, read, was_packed};
 use crate::commit::packs::CommitRange;
-use crate::commit::record::{Author, Change, Commit, LogState};
+use crate::commit::record::{Author, Change, Commit};
+use crate::commit::state::LogState;
 use crate::table_root::TableRoot;
 
 /// The summary of a log that is needed to append to it.
@@ -66,17 +67,49 @@ impl LogEnd {
         self.sink(author).is_some_and(|sink| sink.epochs.range(..author.generation).any(is_later))
     }
 
+    /// Returns the last commit of each sink that no rollback has undone, in order.
+    pub(crate) fn last_commits(&self) -> Vec<Author> {
+        let last = |((job, sink), end): (&(String, String), &SinkEnd)| {
+            let generations = end.epochs.iter().map(|(&generation, &epoch)| {
+                let last = Author { job: job.clone(), sink: sink.clone(), generation, epoch };
+                let roll_backs = self.roll_backs.iter().filter(|author| author.undoes(&last));
+                let epoch = roll_backs.map(|author| author.epoch).min().unwrap_or(epoch);
+                Author { epoch, ..last }
+            });
+            generations.max_by_key(|author| author.epoch)
+        };
+        let mut commits: Vec<Author> = self.sinks.iter().filter_map(last).collect();
+        commits.sort_unstable();
+        commits
+    }
+
+    /// Returns the last checkpoint that a job's sink had committed before the table's last UPDATE or
+    /// DELETE. Returns `None` if a restore to `checkpoint` has nothing to undo.
+    pub(crate) fn updated_after(&self, job: &str, sink: &str, checkpoint: u64) -> Option<u64> {
+        let epoch_in = |commits: &[Author]| {
+            commits.iter().find(|it| it.job == job && it.sink == sink).map(|it| it.epoch)
+        };
+        let updated = epoch_in(&self.state.last_update.as_ref()?.commits)?;
+        (epoch_in(&self.last_commits()) > Some(checkpoint)).then_some(updated)
+    }
+
     /// Returns the commit with the state of the log.
-    pub(super) fn stamped(&self, mut commit: Commit) -> Commit {
+    pub(super) fn stamped(&self, mut commit: Commit, root: &TableRoot) -> Commit {
         if let Some((own, last)) = commit.log.writer.as_mut().zip(self.state.writer.as_ref()) {
             own.follow(last, self.next);
         }
         let undoes = |author| commit.change == Change::RollBack && self.has_undone_by(author);
-        if commit.change.replaces()
+        let removes_rows = commit.change.replaces()
             || commit.change == Change::Remove
-            || commit.author.as_ref().is_some_and(undoes)
-        {
+            || commit.author.as_ref().is_some_and(undoes);
+        let adds_rows =
+            matches!(commit.change, Change::Append | Change::Adopt) && !commit.files.is_empty();
+        if removes_rows {
             commit.log.last_removal = Some(self.next);
+        }
+        let is_flush = commit.author.as_ref().is_some_and(Author::is_flush);
+        if (removes_rows || adds_rows) && !is_flush && root.is_managed() {
+            commit.log.last_foreign = Some(self.next);
         }
         commit.log.merge(&self.state);
         commit
@@ -134,7 +167,7 @@ impl LogEnd {
                 return Ok(None);
             }
             let number = self.next;
-            let stamped = self.stamped(commit.clone());
+            let stamped = self.stamped(commit.clone(), root);
             if create(root, CommitRange::one(number), &stamped.to_json()).await? {
                 if !was_packed(root, number).await? {
                     self.note(number, &stamped);

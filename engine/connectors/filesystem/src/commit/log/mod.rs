@@ -15,7 +15,9 @@ use rainstorm_core::{Epoch, Error, Generation, OperatorId, Result};
 pub(crate) use self::end::LogEnd;
 use super::log_files::{create, exists, read, was_packed};
 use super::packs::{self, CommitRange, FOLDER};
-use super::record::{Author, Change, Commit, Origin, Rewritten, TableFile, folder_of, folders};
+use super::record::{
+    Author, Change, Commit, Origin, Place, Rewritten, TableFile, folder_of, folders,
+};
 use crate::table_root::{TableRoot, is_hidden};
 
 /// How many commits are read at once.
@@ -80,6 +82,13 @@ impl<'a> Entry<'a> {
     /// Returns its partition folder, which is empty in an unpartitioned table.
     pub(crate) fn folder(&self) -> &'a str {
         folder_of(self.name)
+    }
+}
+
+impl Place {
+    /// Returns the place of a file.
+    pub(crate) fn of(entry: &Entry<'_>) -> Self {
+        Self { origin: entry.origin, time_ms: entry.times.map(|(_, newest)| newest) }
     }
 }
 
@@ -168,6 +177,16 @@ impl CommitLog {
         Ok(log)
     }
 
+    /// Reads the commits before a number. Returns `None` if there are none, or if some are only left
+    /// in a pack with later ones.
+    pub(crate) async fn before(root: &TableRoot, end: u64) -> Result<Option<Self>> {
+        let mut files = root.list(&root.path.clone().join(FOLDER)).await?;
+        files.retain(|name, _| CommitRange::of_name(name).is_some_and(|file| file.last < end));
+        let mut log = Self::default();
+        let gone = log.read_on(root, files.keys(), Since::Beginning).await?;
+        Ok((gone.is_none() && end > 0 && log.end.next == end).then_some(log))
+    }
+
     /// Lists the log and reads the new commits.
     pub(crate) async fn refresh(&mut self, root: &TableRoot, since: Since) -> Result<()> {
         let folder = root.path.clone().join(FOLDER);
@@ -208,7 +227,7 @@ impl CommitLog {
     ) -> Result<Option<u64>> {
         let number = self.end.next;
         let roll_backs = (commit.change == Change::Overwrite).then(|| self.end.roll_backs.clone());
-        let commit = self.end.stamped(Commit { roll_backs, ..commit });
+        let commit = self.end.stamped(Commit { roll_backs, ..commit }, root);
         if create(root, CommitRange::one(number), &commit.to_json()).await?
             && !was_packed(root, number).await?
         {
@@ -324,14 +343,16 @@ fn entries_of((number, commit): &(u64, Commit)) -> impl Iterator<Item = Entry<'_
         let rewritten = added.rewritten.as_deref();
         let position = commit.position.unwrap_or(*number);
         let own = Origin { commit: *number, index: added.index, position };
+        let own = added.place.map_or(own, |place| place.origin);
+        let time_ms = added.place.and_then(|place| place.time_ms).or(commit.time_ms);
         Entry {
             name: &added.file.name,
             bytes: added.file.bytes,
             rows: added.file.rows,
             author: commit.author.as_ref().filter(|_| rewritten.is_none()),
             origin: rewritten.map_or(own, |it| it.first),
-            last_commit: rewritten.map_or(*number, |it| it.commits.1),
-            times: rewritten.map_or(commit.time_ms.map(|time| (time, time)), |it| it.times),
+            last_commit: rewritten.map_or(own.commit, |it| it.commits.1),
+            times: rewritten.map_or(time_ms.map(|time| (time, time)), |it| it.times),
             rewritten,
             change: commit.change,
             is_adopted: commit.author.is_none() && rewritten.is_none(),

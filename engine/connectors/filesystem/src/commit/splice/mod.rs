@@ -164,7 +164,12 @@ pub(crate) async fn splice(
     provenance.write(root, &name).await?;
     let rows = provenance.runs.iter().map(|run| run.rows).sum();
     let rewritten = Some(Box::new(provenance.summary(level).ok_or_else(nothing)?));
-    Ok(Ok(Added { file: TableFile { name, rows, bytes: upload.bytes }, index: 0, rewritten }))
+    Ok(Ok(Added {
+        file: TableFile { name, rows, bytes: upload.bytes },
+        index: 0,
+        rewritten,
+        place: None,
+    }))
 }
 
 impl Upload {

@@ -24,5 +24,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::plan::has_only_deletions;
 pub(crate) use self::publish::KeyedRequest;
 pub(crate) use self::table::{KeyedTable, column_hashes, key_names};

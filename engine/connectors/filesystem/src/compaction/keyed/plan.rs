@@ -22,7 +22,7 @@ const ROWS_PER_DELETION_MIN: u64 = 4;
 const DELETION_FILES_MAX: usize = 16;
 
 /// Returns whether a file is a deletion file.
-pub(super) fn has_only_deletions(file: &Entry<'_>) -> bool {
+pub(crate) fn has_only_deletions(file: &Entry<'_>) -> bool {
     file.is_compacted_by_key() && Kind::of(file.name) == Kind::Deletions
 }
 

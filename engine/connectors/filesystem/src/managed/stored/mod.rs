@@ -1,32 +1,34 @@
 //! The files of a managed relation.
+//!
+//! `files` lists them, and `file_table` reads them. `flush` adds changes to them, for which `form` has
+//! prepared the rows. `difference` finds the changes that others have made in them.
+
+mod difference;
+pub(super) mod file_table;
+pub(super) mod files;
+mod flush;
+pub(super) mod form;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use serde::{Deserialize, Serialize};
+use rainstorm_core::connector::maintenance::BackgroundMaintenance as _;
+use rainstorm_core::connector::timeline::Definition;
 
-use super::part::Part;
+pub use self::files::Files;
+use super::part::{FOLDER, Part};
 use super::snapshot::Snapshot;
+use crate::commit::log::{CommitLog, Since};
+use crate::maintenance::Maintainer;
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
-/// The files of a relation after one commit of its log. The default has none.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Files {
-    /// They have the changes up to this timestamp.
-    pub at: Timestamp,
-    /// The number of the last *foreign commit* plus one, or 0 if there is none. A foreign commit
-    /// changes the rows, and was not made by [`StoredTable::store`].
-    pub foreign: u64,
-}
-
-impl Files {
-    /// Returns no files, which have the changes up to a timestamp.
-    pub fn empty_at(at: Timestamp) -> Self {
-        Self { at, ..Self::default() }
-    }
-}
+/// How many foreign commits [`StoredTable::files_before`] goes back.
+const FOREIGN_COMMITS_MAX: usize = 64;
+/// The age at which a file of changes that no record names counts as abandoned.
+const ABANDONED_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// What foreign commits have changed.
 #[derive(Debug)]
@@ -40,12 +42,19 @@ pub enum Difference {
 
 /// The directory of a relation.
 #[derive(Debug, Clone)]
-pub struct StoredTable {}
+pub struct StoredTable {
+    relation: Arc<Definition>,
+    context: ConnectorContext,
+}
 
 impl StoredTable {
     /// Creates the handle without any I/O.
-    pub fn new(_relation: &Arc<Definition>, _context: &ConnectorContext) -> Self {
-        todo!()
+    pub fn new(relation: &Arc<Definition>, context: &ConnectorContext) -> Self {
+        Self { relation: Arc::clone(relation), context: context.clone() }
+    }
+
+    fn root(&self) -> Result<TableRoot> {
+        TableRoot::resolve(self.relation.url(), &self.context.storage)
     }
 
     /// Lists the present files.
@@ -53,7 +62,20 @@ impl StoredTable {
     /// # Errors
     /// `Invalid` or `Storage` if the log cannot be read.
     pub async fn files(&self) -> Result<Files> {
-        todo!()
+        let root = self.root()?;
+        let mut log = CommitLog::list(&root, Since::Beginning).await?;
+        if log.is_empty() {
+            let listed = Files::of_listing(root.list(&root.path).await?);
+            if listed.list.is_empty() {
+                return Ok(listed);
+            }
+            // A writer creates the log before it moves a file into the directory.
+            log.refresh(&root, Since::Beginning).await?;
+            if log.is_empty() {
+                return Ok(listed);
+            }
+        }
+        Ok(Files::of_log(&log))
     }
 
     /// Lists the files as they were while [`Files::foreign`] had this value, if that is still
@@ -61,8 +83,18 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if the log cannot be read.
-    pub async fn files_before(&self, _foreign: u64) -> Result<Option<Files>> {
-        todo!()
+    pub async fn files_before(&self, foreign: u64) -> Result<Option<Files>> {
+        let (root, mut files) = (self.root()?, self.files().await?);
+        for _ in 0..FOREIGN_COMMITS_MAX {
+            if files.foreign <= foreign {
+                break;
+            }
+            match CommitLog::before(&root, files.foreign - 1).await? {
+                Some(log) => files = Files::of_log(&log),
+                None => return Ok(None),
+            }
+        }
+        Ok(Some(files).filter(|files| files.foreign == foreign))
     }
 
     /// Writes the changes of a snapshot to the files, in one commit that sets [`Files::at`] to the
@@ -71,16 +103,16 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Storage`; the commit may have been made.
-    pub async fn store(&self, _snapshot: &Snapshot) -> Result<()> {
-        todo!()
+    pub async fn store(&self, snapshot: &Snapshot) -> Result<()> {
+        Box::pin(flush::flush(snapshot, &self.context)).await
     }
 
     /// Returns the rows of `after` less those of `before`. Both have the same changes.
     ///
     /// # Errors
     /// `Storage`, also if a file is gone.
-    pub async fn difference(&self, _before: &Snapshot, _after: &Snapshot) -> Result<Difference> {
-        todo!()
+    pub async fn difference(&self, before: &Snapshot, after: &Snapshot) -> Result<Difference> {
+        Box::pin(difference::difference(before, after, &self.context)).await
     }
 
     /// Runs one round of retention and compaction.
@@ -88,14 +120,21 @@ impl StoredTable {
     /// # Errors
     /// `Storage`.
     pub async fn maintain(&self) -> Result<()> {
-        todo!()
+        Maintainer::new(&self.relation.sink_spec(), &self.context)?.run().await
     }
 
     /// Deletes the files of changes that are older than a day, unless `kept` has their URLs.
     ///
     /// # Errors
     /// `Storage`.
-    pub async fn sweep_changes(&self, _kept: &BTreeSet<String>) -> Result<()> {
-        todo!()
+    pub async fn sweep_changes(&self, kept: &BTreeSet<String>) -> Result<()> {
+        let (root, now_ms) = (self.root()?, self.context.clock.now_ms());
+        let mut files = root.list(&join(&root.path, FOLDER)?).await?;
+        files.retain(|name, file| {
+            file.last_modified.timestamp_millis() < now_ms - ABANDONED_MS
+                && !kept.contains(&format!("{}/{name}", self.relation.url()))
+        });
+        let paths = files.into_values().map(|file| file.location).collect();
+        root.delete(paths).await
     }
 }
