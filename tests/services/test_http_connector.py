@@ -5,6 +5,7 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
+from unittest.mock import ANY
 
 import pytest
 import requests
@@ -96,7 +97,8 @@ def test_a_body_is_read_like_a_saved_file(api):
     assert "'csv.skip-rows' = '1'" in post("People,\nFirst Name,City\nBo,Rome\n").text
     assert "'csv.field-delimiter' = ';'" in post("First Name;City\nBo;Rome\n").text
     api.sql("ALTER TABLE p SET ('csv.field-delimiter' = ';')")
-    assert result(post("First Name;City\nBo;Rome\n")) == {"rows": 1, "repeated": False}
+    reply = result(post("First Name;City\nBo;Rome\n"))
+    assert reply == {"rows": 1, "repeated": False, "timestamp": ANY}
     assert api.sql(f"SELECT * FROM p {STORED}") == [["Ann", "Oslo"], ["Bo", "Rome"]]
 
     body = '{"ID": 1, "ok": "true", "x": NaN, "y": 0}\n[{"id": 2, "ok": 0, "R": {"A": 3, "b": 4}}]'
@@ -112,7 +114,8 @@ def test_the_limit_of_a_full_log_is_raised_without_disturbing_its_view(rainstorm
     )
     rows = json_lines(range(2500))
     result(api.post("t", rows))
-    assert refusal(api.post("t", rows)) == (429, "log_full")
+    full = api.post("t", rows)
+    assert (refusal(full), "job view-v-" in full.text) == ((429, "log_full"), True)
     api.sql("ALTER TABLE t SET ('size-limit' = '1 mb', 'retention' = '1 s')")
     result(api.post("t", rows))
     api.sql("ALTER MATERIALIZED VIEW v RESUME")
@@ -140,7 +143,8 @@ def test_only_the_catalog_has_such_tables_and_dropping_one_deletes_its_rows(rain
     wait_until(
         "the log is deleted", lambda: len(api.get("files", path="/catalog/_http")["entries"]) == 1
     )
-    assert result(api.post("t", json_lines(range(3)), "key")) == {"rows": 3, "repeated": True}
+    reply = result(api.post("t", json_lines(range(3)), "key"))
+    assert reply == {"rows": 3, "repeated": True, "timestamp": ANY}
     assert refusal(api.post("t", json_lines(range(4)), "key")) == (422, "key_reused")
 
 
