@@ -32,7 +32,7 @@ pub(super) struct Files {
     pub(super) is_changed: bool,
     version: Option<UpdateVersion>,
     segments: Vec<Segment>,
-    key_files: Vec<(Path, TimestampMs)>,
+    stored_keys: Vec<(Path, TimestampMs)>,
     /// Files that are deleted after the next commit.
     obsolete: Vec<Path>,
 }
@@ -42,7 +42,7 @@ impl Files {
         let (mut head, version) = log.head().await?;
         // Only a table has a writer, so a dropped one has come back.
         let is_changed = std::mem::take(&mut head.is_dropped);
-        let (mut segments, key_files) = (log.segments(0).await?, log.key_files().await?);
+        let (mut segments, stored_keys) = (log.segments(0).await?, log.key_files().await?);
         let removed = segments.extract_if(.., |segment| segment.end <= head.start);
         let obsolete = removed.map(|segment| log.segment_path(&segment)).collect();
         // A commit that did not happen has left these.
@@ -54,12 +54,12 @@ impl Files {
             *bytes -= *bytes * repeated / end.saturating_sub(*first).max(1);
             counted = *end;
         }
-        Ok(Self { log, head, is_changed, version, segments, key_files, obsolete })
+        Ok(Self { log, head, is_changed, version, segments, stored_keys, obsolete })
     }
 
     pub(super) async fn keys(&self) -> Result<Keys> {
         let reads: Vec<_> =
-            self.key_files.iter().map(|(path, _)| self.log.read(path, None)).collect();
+            self.stored_keys.iter().map(|(path, _)| self.log.read(path, None)).collect();
         let files: Vec<_> = stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
         let older = files.into_iter().flatten().flat_map(|(file, _)| file.receipts);
         Ok(Keys::of(older.chain(self.head.receipts.iter().copied())))
@@ -91,7 +91,7 @@ impl Files {
     pub(super) fn expire_keys(&mut self, now_ms: TimestampMs) -> bool {
         let is_old = |(_, time_ms): &mut (_, _)| is_older(*time_ms, KEY_LIFETIME, now_ms);
         let before = self.obsolete.len();
-        self.obsolete.extend(self.key_files.extract_if(.., is_old).map(|(path, _)| path));
+        self.obsolete.extend(self.stored_keys.extract_if(.., is_old).map(|(path, _)| path));
         self.obsolete.len() > before
     }
 
@@ -135,7 +135,7 @@ impl Files {
             let time_ms = file.receipts.iter().map(|it| it.time_ms).max().unwrap_or_default();
             let path = self.log.keys_path(self.head.end(), time_ms);
             self.log.write(&path, &file, PutMode::Overwrite).await?;
-            self.key_files.push((path, time_ms));
+            self.stored_keys.push((path, time_ms));
         }
         Ok(())
     }

@@ -87,7 +87,7 @@ impl LogSource {
     pub(super) fn new(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         let options = Options::new(&spec.options);
         let url = LogSettings::parse(&options)?.url;
-        let unreadable = |_| options.error(&PATH, "was planned by a later release");
+        let unreadable = |()| options.error(&PATH, "was planned by a later release");
         let mark = ManagedScan::of(&spec.options).map_err(drop).map_err(unreadable)?;
         let pinned = mark.as_ref().and_then(|mark| mark.files.as_deref());
         let pinned = pinned.map(serde_json::from_str::<Snapshot>).transpose();

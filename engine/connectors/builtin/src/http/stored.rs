@@ -205,7 +205,7 @@ impl StoredLog {
                     }
                 }
                 Edit::MakeRoom { wanted, size_limit, read } => {
-                    files.make_room(wanted, size_limit, read)
+                    files.make_room(wanted, size_limit, read);
                 }
                 Edit::Expire { retention, read } => {
                     files.expire_rows(retention, self.context.clock.now_ms(), read);
