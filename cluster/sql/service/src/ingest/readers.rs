@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use rainstorm_engine::Result;
 use rainstorm_engine::connector::http::offset_in_log;
 use rainstorm_engine::connector::{ConnectorContext, JobPositions, PositionStore};
-use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::Manifest;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_timeline::{Checkpoint, Timeline};
@@ -51,8 +51,7 @@ impl Readers {
 
 /// Returns the offset from which a view would read a log after a restart.
 fn offset_of(checkpoint: &Checkpoint, url: &str) -> Result<u64> {
-    let manifest: Manifest = serde_json::from_str(&checkpoint.manifest)
-        .map_err(|error| Error::unreadable("the checkpoint of a view", error))?;
+    let manifest = Manifest::from_json(&checkpoint.manifest)?;
     let states = manifest.sources.values().flat_map(|source| &source.splits);
     Ok(offset_in_log(url, &states.map(|state| &state.split).collect::<Vec<_>>()))
 }
