@@ -142,7 +142,7 @@ fn covers(wide: &Definition, narrow: &Definition) -> bool {
 /// Returns the size of a snapshot's files and changes.
 fn stored_bytes(snapshot: &Snapshot) -> u64 {
     let parts = snapshot.changes.iter().flat_map(|change| &change.parts);
-    parts.map(Part::bytes).sum::<u64>()
+    snapshot.files.bytes() + parts.map(Part::bytes).sum::<u64>()
 }
 
 /// Returns whether parts are in memory, and have few rows.

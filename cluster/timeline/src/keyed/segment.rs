@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray as _, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::interleave;
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::Result;
 use rainstorm_engine::batch::record_batch;
 use rainstorm_engine::batch::size::held_bytes;
-use rainstorm_engine::batch::views::{compact_beyond, own};
+use rainstorm_engine::batch::views::own;
 use rainstorm_engine::memory::{MemoryBudget, Reservation};
 
 use super::MEMORY_HOLDER;
@@ -49,8 +49,7 @@ impl Segment {
         histories: impl Iterator<Item = (RowId, u64)>,
         budget: &Arc<MemoryBudget>,
     ) -> Result<Arc<Self>> {
-        // The strings move into one buffer of their own.
-        let rows = compact_beyond(rows, 0);
+        let rows = with_own_strings(rows)?;
         let (ids, deleted): (Vec<_>, Vec<_>) = histories.unzip();
         let deletions = deleted.iter().filter(|version| **version != NEVER).count().into();
         let bytes = held_bytes(&rows) + ids.len() * 2 * size_of::<u64>();
@@ -90,6 +89,16 @@ impl Segment {
             .then(|| BooleanBuffer::collect_bool(count, |row| self.deleted(row) > version).into());
         (self.rows.slice(0, count), mask)
     }
+}
+
+/// Moves the strings of each column into one buffer without spare capacity.
+fn with_own_strings(rows: &RecordBatch) -> Result<RecordBatch> {
+    let packed = |column: &ArrayRef| match column.as_string_view_opt() {
+        Some(strings) => Arc::new(strings.gc()) as ArrayRef,
+        None => own(column),
+    };
+    let columns = rows.columns().iter().map(packed).collect();
+    record_batch(rows.schema(), columns, rows.num_rows()).map_err(failed)
 }
 
 /// Returns the place of a row, unless compaction has removed it.
