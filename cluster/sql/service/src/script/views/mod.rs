@@ -88,6 +88,9 @@ impl Scripts {
     /// Finds the builds that the catalog no longer names. An embedded cluster resumes no jobs, and so
     /// would never take them off the timeline.
     async fn adopt_replaced_builds(self: &Arc<Self>) {
+        if lock(&self.views.builds).is_empty() {
+            return;
+        }
         let Ok(Some(timeline)) = self.runner.timeline().timeline().await else { return };
         for relation in timeline.relations().iter().filter(|it| timeline.is_view(it.url())) {
             if let Some((_, name)) = relation.url().rsplit_once('/') {
