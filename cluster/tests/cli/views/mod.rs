@@ -5,6 +5,7 @@ mod purge;
 mod queries;
 mod statements;
 mod subscribe;
+mod ticks;
 
 /// A freshness that keeps the tests short.
 const FRESH: &str = "FRESHNESS = INTERVAL '0.2' SECOND";

@@ -39,9 +39,10 @@ async fn views_equal_their_queries_after_each_change() {
          INSERT INTO orders VALUES (5, NULL, 9)",
         "INSERT INTO orders VALUES (1, 'Rome', 7), (4, 'Oslo', 1.5), (5, 'Rome', NULL)",
     ] {
-        cluster.sql(change).await;
+        cluster.sql(&format!("{change}; FLUSH")).await;
         for (number, query) in QUERIES.iter().enumerate() {
-            cluster.shows(&format!("SELECT * FROM v{number}"), &cluster.sql(query).await).await;
+            let rows = cluster.sql(&format!("SELECT * FROM v{number}")).await;
+            assert_eq!(rows, cluster.sql(query).await, "{query}");
         }
     }
     assert_eq!(cluster.sql("SELECT * FROM v0").await, [",1,4.0", "Oslo,2,3.0", "Rome,2,7.0"]);
