@@ -10,6 +10,7 @@
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
 //! - `batch`, [`show`], `rescale`: steps that need no new job
+//! - `small_views`: which views run with one task per operator
 //! - `ingest`: stores the rows that are posted to `http` tables
 //! - `upgrade`: what only a cluster with nodes or data of release 0.2 needs
 //! - `subscription`: sends the rows and the changes of a view
@@ -50,6 +51,7 @@ mod secrets;
 pub mod service;
 mod session;
 pub mod show;
+mod small_views;
 #[doc(hidden)]
 pub mod sql_state;
 mod statements;

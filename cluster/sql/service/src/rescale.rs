@@ -16,6 +16,7 @@ use rainstorm_master::registry::scale::{Scalable, Scale, widths};
 use tokio::sync::watch;
 
 use crate::events::Stop;
+use crate::small_views::Growth;
 
 /// The interval at which the number of slots is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,14 +93,15 @@ impl Rescaler {
         Ok(widths(&graph).max().unwrap_or(1))
     }
 
-    /// Adapts a job to the number of slots until it ends, up to the requested parallelism.
+    /// Adapts a job to the number of slots until it ends, up to the requested parallelism. A small
+    /// view keeps its one task per operator.
     pub(crate) async fn adapt(mut self, job: Weak<Job>) {
         let clock = Arc::clone(&self.clock);
-        let (mut seen, mut due) = (0, clock.instant());
+        let (mut seen, mut due, mut growth) = (0, clock.instant(), None);
         loop {
             clock.sleep(POLL_INTERVAL).await;
             let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
-            let Some(Scalable { scale, .. }) = job.scalable() else { return };
+            let Some(Scalable { scale, graph, .. }) = job.scalable() else { return };
             let (now, slots) = (clock.instant(), *self.slots.borrow_and_update());
             if std::mem::replace(&mut seen, slots) != slots {
                 due = due.max(now + STABILIZATION_TIME);
@@ -109,6 +111,16 @@ impl Rescaler {
                     _ = self.slots.changed() => continue,
                     _ = job.ended() => return,
                 }
+            }
+            let mut changes = job.changes();
+            if scale.slots == 1
+                && scale.asked.is_none()
+                && growth.get_or_insert_with(|| Growth::new(&graph)).is_small(&job)
+                && !job.state().is_end()
+            {
+                // The sender lives in the job.
+                let _ = changes.changed().await;
+                continue;
             }
             if now < due || job.state() != JobState::Running {
                 continue;

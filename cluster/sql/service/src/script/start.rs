@@ -10,7 +10,7 @@ use rainstorm_jobs::{CheckpointStore, JobConfig, restore};
 use rainstorm_master::driver::JobRun;
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_master::registry::job::Job;
-use rainstorm_master::registry::scale::{Scalable, Scale};
+use rainstorm_master::registry::scale::{Replan as _, Scalable, Scale};
 use rainstorm_planner::script::JobPlan;
 use tokio::sync::mpsc;
 
@@ -18,6 +18,7 @@ use super::{ScriptRun, is_durable};
 use crate::events::Stop;
 use crate::job_names;
 use crate::planning::Replanner;
+use crate::small_views::starts_small;
 
 impl ScriptRun {
     /// Starts a step's job from its plan, or from the graph that the previous leader deployed.
@@ -103,19 +104,28 @@ impl ScriptRun {
         config: &JobConfig,
         last: Option<&LastAttempt>,
     ) -> Result<Scalable, Error> {
-        let (graph, scale) = if let Some(LastAttempt { graph: Some(graph), record, .. }) = last {
-            (Arc::clone(graph), record.scale)
-        } else {
-            let graph = self.with_stored_ids(number, &plan.graph, config).await?;
-            let planned = self.replan_inputs.scale_of(&plan.graph);
-            // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked
-            // for from its default.
-            let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
-            (Arc::new(graph), Scale { asked, ..planned })
-        };
         let (planner, script) =
             (Arc::clone(&self.scripts.planner), Arc::clone(&self.replan_inputs));
-        Ok(Scalable { replanner: Arc::new(Replanner { planner, script, number }), graph, scale })
+        let replanner = Arc::new(Replanner { planner, script, number });
+        if let Some(LastAttempt { graph: Some(graph), record, .. }) = last {
+            return Ok(Scalable { replanner, graph: Arc::clone(graph), scale: record.scale });
+        }
+        let mut graph = self.with_stored_ids(number, &plan.graph, config).await?;
+        let planned = self.replan_inputs.scale_of(&plan.graph);
+        // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for
+        // from its default.
+        let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
+        let mut scale = Scale { asked, ..planned };
+        let may_narrow = self.is_view && self.replan_inputs.adapts && asked.is_none();
+        // Any error leaves the parallelism as it is. The job reports the cause if that lasts.
+        if let Some(timeline) = self.scripts.runner.timeline().if_open().filter(|_| may_narrow)
+            && scale.slots > 1
+            && Box::pin(starts_small(&timeline, &self.name, &graph)).await.unwrap_or(false)
+            && let Ok(narrow) = replanner.plan(1).await
+        {
+            (graph, scale.slots) = (narrow.with_ids_of(&graph), 1);
+        }
+        Ok(Scalable { replanner, graph: Arc::new(graph), scale })
     }
 
     /// Returns the graph with the ids of the checkpoint or savepoint that the job starts from.
