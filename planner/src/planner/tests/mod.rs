@@ -335,6 +335,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Flush => "flush".to_owned(),
         Step::View(step) => format!("{:?} {}", step.action, step.name),
         Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
+        Step::Write(write) => format!("write {}", write.table.name),
     };
     assert_eq!(steps.iter().map(describe).collect::<Vec<_>>(), expected);
 }

@@ -55,6 +55,11 @@ impl Scripts {
         let Some(before) = planned.shared_catalog().map(|shared| &shared.catalog) else {
             return Ok(());
         };
+        // The statement itself checks again, after the script has removed those jobs.
+        let removes_jobs = planned
+            .steps
+            .iter()
+            .any(|it| matches!(it, Step::StopJob { .. } | Step::DropJob { .. }));
         let mut names = Vec::new();
         for (space, name, change) in planned.catalog_changes() {
             let table = planned.catalog().exact_table(&name).filter(|table| table.is_mutable());
@@ -63,7 +68,9 @@ impl Scripts {
                 && let Some(table) = table.filter(|table| !table.is_materialized_view())
                 && let Some(table) = table.managed()
             {
-                self.check_not_followed(&table).await?;
+                if !removes_jobs {
+                    self.check_not_followed(&table).await?;
+                }
                 names.push(name);
             }
         }
