@@ -205,7 +205,7 @@ impl Scripts {
         &self,
         plan: &LookupPlan,
         floor: Floor,
-    ) -> Result<(managed::Snapshot, Vec<String>), Error> {
+    ) -> Result<(managed::Snapshot, Vec<String>), Stop> {
         let relations = std::slice::from_ref(&plan.path.relation);
         let reader = Reader { floor, settings: plan.reads };
         let read = Box::pin(self.read(&plan.timeline, relations, &reader, false)).await?;

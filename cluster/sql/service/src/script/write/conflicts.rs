@@ -1,8 +1,8 @@
 //! ON CONFLICT: inserts the proposed rows whose keys are free, and skips or updates the others.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use ahash::AHashMap;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use futures::TryStreamExt as _;
@@ -85,7 +85,6 @@ impl Upsert<'_> {
 /// Returns the indices that put some keys into the order which they have in `all`.
 fn order_by(keys: &[RecordBatch], all: &RecordBatch) -> Result<UInt32Array> {
     let keys = keys.iter().map(encode).collect::<Result<Vec<_>>>()?;
-    let indices: AHashMap<_, _> =
-        keys.iter().flatten().map(|key| key.data()).zip(0_u32..).collect();
+    let indices: HashMap<_, _> = keys.iter().flatten().map(|key| key.data()).zip(0_u32..).collect();
     Ok(encode(all)?.iter().filter_map(|key| indices.get(key.data()).copied()).collect())
 }

@@ -1,8 +1,8 @@
 //! Sets of keys, and the changes that rows make to a table with a key.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use ahash::AHashSet;
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::row::{RowConverter, Rows as EncodedRows, SortField};
@@ -39,13 +39,13 @@ pub(super) fn encode(keys: &RecordBatch) -> Result<EncodedRows> {
 
 /// Keys that count against the memory budget of their statement.
 pub(super) struct KeySet {
-    keys: AHashSet<Box<[u8]>>,
+    keys: HashSet<Box<[u8]>>,
     memory: Reservation,
 }
 
 impl KeySet {
     pub(super) fn new(memory: &Arc<MemoryBudget>) -> Result<Self> {
-        Ok(Self { keys: AHashSet::default(), memory: memory.hold(CONSUMER, 0)? })
+        Ok(Self { keys: HashSet::default(), memory: memory.hold(CONSUMER, 0)? })
     }
 
     /// Adds keys, and returns for each whether it was new.
