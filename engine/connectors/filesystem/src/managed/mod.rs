@@ -16,6 +16,8 @@ mod scan;
 mod sink;
 mod snapshot;
 mod stored;
+#[cfg(test)]
+mod tests;
 mod ticked;
 mod updates;
 mod writer;

@@ -228,7 +228,7 @@ impl Scan {
     }
 
     async fn plan_by_key(&self) -> Result<Plan> {
-        let roles = self.files.roles(&self.relation);
+        let roles = self.files.roles();
         // The lines of a base replace no others, so every filter can be pushed down to it.
         let lines = |(file, role): (&StoredFile, &Role)| match role {
             Role::Base => self.table.input(file, self.filter.as_ref()),

@@ -280,7 +280,7 @@ impl Source for RowsSource {
             return self.file_splits(&files, &Envelope::default());
         }
         let mut splits = Vec::new();
-        for group in files.groups(&self.relation) {
+        for group in files.groups() {
             splits.extend(self.file_splits(&group, &envelope_of(&group))?);
         }
         Ok(splits)

@@ -67,12 +67,11 @@ fn differing(before: &Snapshot, after: &Snapshot, are_dependent: bool) -> (Files
     fn names(files: &Files) -> BTreeSet<(&str, u64)> {
         files.list.iter().map(|file| (file.name.as_str(), file.bytes)).collect()
     }
-    let (relation, before, after) = (&after.relation, &*before.files, &*after.files);
+    let (before, after) = (&*before.files, &*after.files);
     let (old, new) = (names(before), names(after));
     let changed: BTreeSet<&str> = old.symmetric_difference(&new).map(|(name, _)| *name).collect();
     let folders: BTreeSet<&str> = changed.iter().map(|name| folder_of(name)).collect();
-    let are_separate =
-        before.has_separate_folders(relation) && after.has_separate_folders(relation);
+    let are_separate = before.has_separate_folders() && after.has_separate_folders();
     let differs = |file: &StoredFile| {
         if are_dependent {
             !are_separate || folders.contains(folder_of(&file.name))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use object_store::ObjectMeta;
 use rainstorm_core::Result;
 use rainstorm_core::connector::Split;
-use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::connector::timeline::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::commit::log::{CommitLog, Entry};
@@ -162,16 +162,15 @@ impl Files {
         is_append.then(|| self.selected(|file| file.commits.0 >= next))
     }
 
-    /// Returns whether equal rows, or the lines of one key, are always in the same folder.
-    pub(crate) fn has_separate_folders(&self, relation: &Definition) -> bool {
-        let is_in_key = |column: &usize| relation.key.contains(column);
-        (relation.key.is_empty() || relation.partition_by.iter().all(is_in_key))
-            && self.list.iter().all(|file| file.writer != Writer::Other)
+    /// Returns whether equal rows, or the lines of one key, are always in the same folder. Partition
+    /// columns belong to the key.
+    pub(super) fn has_separate_folders(&self) -> bool {
+        self.list.iter().all(|file| file.writer != Writer::Other)
     }
 
     /// Divides the files into groups that have no key in common.
-    pub(crate) fn groups(&self, relation: &Definition) -> Vec<Self> {
-        let are_separate = self.has_separate_folders(relation);
+    pub(crate) fn groups(&self) -> Vec<Self> {
+        let are_separate = self.has_separate_folders();
         let mut groups: BTreeMap<&str, Vec<StoredFile>> = BTreeMap::new();
         for file in &self.list {
             let folder = if are_separate { folder_of(&file.name) } else { "" };
@@ -181,8 +180,8 @@ impl Files {
     }
 
     /// Returns the role of each file of a relation with a key.
-    pub(crate) fn roles(&self, relation: &Definition) -> Vec<Role> {
-        let are_separate = self.has_separate_folders(relation);
+    pub(crate) fn roles(&self) -> Vec<Role> {
+        let are_separate = self.has_separate_folders();
         // For each group that has a file, the writer of its base while that may continue.
         let mut bases: HashMap<&str, Option<Writer>> = HashMap::new();
         let mut roles = Vec::with_capacity(self.list.len());
