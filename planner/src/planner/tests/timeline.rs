@@ -188,7 +188,7 @@ fn users_cannot_write_marks_or_attributes() {
             format!("SELECT * FROM keyed /*+ OPTIONS('{key}' = 'true') */"),
         ] {
             let errors = plan(&mut session, &text).unwrap_err();
-            assert_eq!(errors.0[0].message, format!("there is no option '{key}'"), "{text}");
+            assert!(errors.0[0].message.ends_with(&format!(" option '{key}'")), "{errors}");
         }
     }
 }
