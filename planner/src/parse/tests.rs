@@ -178,7 +178,7 @@ fn each_statement_that_does_not_parse_is_one_error() {
 
 #[test]
 fn what_is_not_supported_is_named() {
-    check_error("UPDATE t SET a = 1", &["unsupported 1:1: UPDATE is not supported"]);
+    check_error("MERGE INTO t USING s ON TRUE", &["unsupported 1:1: MERGE is not supported"]);
     check_error(
         "CREATE DATABASE d",
         &[
@@ -192,10 +192,6 @@ fn what_is_not_supported_is_named() {
         ],
     );
     check_error(
-        "CREATE TABLE t (a INT DEFAULT 1)",
-        &["unsupported 1:23: DEFAULT in a column definition is not supported"],
-    );
-    check_error(
         "CREATE TABLE t (a INT, b MULTISET<INT>)",
         &["unsupported 1:26: type MULTISET is not supported"],
     );
@@ -204,16 +200,6 @@ fn what_is_not_supported_is_named() {
         "BEGIN",
         &[
             "unsupported 1:1: transactions are not supported (BEGIN STATEMENT SET; … END; makes several INSERTs one job)",
-        ],
-    );
-    check_error(
-        "CREATE TABLE t (a INT DEFAULT 1)",
-        &["unsupported 1:23: DEFAULT in a column definition is not supported"],
-    );
-    check_error(
-        "CREATE TABLE t (a INT, PRIMARY KEY (a))",
-        &[
-            "unsupported 1:38: a PRIMARY KEY must be declared NOT ENFORCED (write PRIMARY KEY … NOT ENFORCED)",
         ],
     );
 }

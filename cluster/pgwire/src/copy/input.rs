@@ -146,6 +146,7 @@ impl Import {
             let encoding = self.format.encoding.as_deref();
             let mut text = SavedText::begin(&mut self.data, encoding).map_err(not_encoded)?;
             *self.layout = Layout::of(&self.data, &self.format, &self.target)?;
+            self.layout.omit_defaults(&mut self.target);
             if self.is_sheet() {
                 text.drop_separator_rows(&style_of(&self.format), &mut self.data);
             }

@@ -101,11 +101,23 @@ impl Layout {
             let others = others.map(String::as_str).collect::<Vec<_>>().join(", ");
             if others.is_empty() { others } else { format!("; {what}: {others}") }
         };
+        let named = |has_default: bool| -> Vec<_> {
+            let columns = target.columns.iter().filter(|it| it.has_default == has_default);
+            columns.map(|column| column.name.clone()).collect()
+        };
         self.warnings.push(format!(
-            "the fields were matched by the names in the header, and not by position{}{}",
+            "the fields were matched by the names in the header, and not by position{}{}{}",
             list("ignored fields", names, columns),
-            list("columns without a field, which are NULL", columns, names),
+            list("columns without a field, which are NULL", &named(false), names),
+            list("columns without a field, which get their defaults", &named(true), names),
         ));
+    }
+
+    /// Removes the columns that have a default and no field, so that the INSERT omits them.
+    pub(super) fn omit_defaults(&mut self, target: &mut Target) {
+        let columns = self.places.drain(..).zip(target.columns.drain(..));
+        let sent = columns.filter(|(place, column)| place.is_some() || !column.has_default);
+        (self.places, target.columns) = sent.unzip();
     }
 }
 
