@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use rainstorm_engine::connector::filesystem::managed::{Difference, Files, Part, StoredTable};
 use rainstorm_engine::connector::http::StoredLog;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
@@ -57,7 +58,7 @@ impl Timeline {
         if !is_loaded {
             let alone = Alone::lock(&handle).await;
             if self.with(&handle.url, |known| known.files().is_none())? {
-                Box::pin(self.absorb(&alone)).await?;
+                self.absorb(&alone).boxed().await?;
             }
         }
         Ok(handle)
@@ -132,7 +133,7 @@ impl Timeline {
         let Some(before) = before.filter(|files| files.at == after.at) else { return Ok(None) };
         let with = |files| self.with(url, |relation| relation.snapshot_with(files, Timestamp::MAX));
         let (before, after) = (with(before)?, with(after)?);
-        Ok(Some(match table.difference(&before, &after).await? {
+        Ok(Some(match table.difference(&before, &after).boxed().await? {
             Difference::Changes(parts) => parts,
             Difference::Upserts(parts) => self.resolve_upserts(&before, parts).await?,
         }))
@@ -196,7 +197,7 @@ impl Timeline {
             relations.map(|relation| Arc::clone(&relation.stored.definition)).collect()
         };
         for relation in relations.iter().filter(|relation| is_wanted(relation.url())) {
-            Box::pin(self.flush(relation)).await?;
+            self.flush(relation).boxed().await?;
         }
         Ok(())
     }
