@@ -80,6 +80,8 @@ impl Timeline {
         let is_followed =
             shared.state.relations.get(url).is_some_and(|it| shared.state.is_followed(it));
         let relation = shared.state.relations.get_mut(url).ok_or_else(|| dropped(url))?;
+        // A later round deletes the files that have left.
+        relation.needs_compaction |= relation.files().is_some_and(|it| files.has_removal_since(it));
         let is_unseen = relation.files().is_none() && !is_followed;
         relation.is_suspect = files.foreign != relation.stored.foreign && !is_unseen;
         if relation.is_suspect {

@@ -52,6 +52,12 @@ impl Table {
                 "cannot write '{name}': its files belong to a view"
             )));
         }
+        // The difference must have the columns that ALTER TABLE has added since the last write.
+        if timeline
+            .with(&handle.url, |it| has_added_columns(&self.definition, &it.stored.definition))?
+        {
+            Box::pin(timeline.redefine(&handle, &self.definition)).await?;
+        }
         let alone = Alone::lock(&handle).await;
         Box::pin(timeline.store_alone(&alone)).await?;
         // If this future is dropped, maintenance looks at the files.
@@ -61,6 +67,11 @@ impl Table {
         let absorbed = Box::pin(timeline.absorb(&alone)).await;
         result.and_then(|result| absorbed.map(|()| result))
     }
+}
+
+fn has_added_columns(new: &Definition, old: &Definition) -> bool {
+    let (fields, earlier) = (new.schema.fields(), old.schema.fields());
+    new.key == old.key && fields.len() > earlier.len() && fields.starts_with(earlier)
 }
 
 /// The sink of a table without a connector, on the leader.
