@@ -47,13 +47,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 4..14)
 }
 
-fn text(&(k, p, v): &Row) -> String {
+fn text((k, p, v): Row) -> String {
     let k = if k == 0 { "NULL".to_owned() } else { k.to_string() };
     format!("{k}|{}|{v}", if p { "a" } else { "a long partition value" })
 }
 
 fn texts(rows: &[Row]) -> Vec<String> {
-    sorted(rows.iter().map(text).collect())
+    sorted(rows.iter().copied().map(text).collect())
 }
 
 fn key_of(row: &str) -> &str {
@@ -71,10 +71,10 @@ impl Test {
     fn apply(&mut self, row: Row, is_deletion: bool) -> Vec<String> {
         let has_key = self.layout.has_key;
         let replaced = self.rows.extract_if(.., |old| has_key && (old.0, old.1) == (row.0, row.1));
-        let mut changes: Vec<String> = replaced.map(|old| format!("-{}", text(&old))).collect();
+        let mut changes: Vec<String> = replaced.map(|old| format!("-{}", text(old))).collect();
         if !(has_key && is_deletion) {
             self.rows.push(row);
-            changes.push(text(&row));
+            changes.push(text(row));
         }
         changes
     }
@@ -83,8 +83,8 @@ impl Test {
         let old: Vec<Row> = self.rows.extract_if(.., |row| is_chosen(row)).collect();
         let new: Vec<Row> = old.iter().copied().filter_map(by).collect();
         // Only the sum counts, so the retractions may come last.
-        let retractions = old.iter().map(|row| format!("-{}", text(row)));
-        let changes: Vec<String> = new.iter().map(text).chain(retractions).collect();
+        let retractions = old.iter().map(|row| format!("-{}", text(*row)));
+        let changes: Vec<String> = new.iter().copied().map(text).chain(retractions).collect();
         self.rows.extend(new);
         self.relation.change(&changes).await;
     }
@@ -94,7 +94,7 @@ impl Test {
         for &(row, is_deletion) in lines {
             self.apply(row, is_deletion);
             let sign = if is_deletion && self.layout.has_key { "-" } else { "" };
-            written.push(format!("{sign}{}", text(&row)));
+            written.push(format!("{sign}{}", text(row)));
         }
         self.relation.commit(id, &written, is_overwrite).await;
     }
@@ -107,7 +107,7 @@ impl Test {
             }
             Step::Delete(v) => self.replace(|row| row.2 == *v, |_| None).await,
             Step::Update(k) => {
-                self.replace(|row| row.0 == *k, |(k, p, v)| Some((k, p, v + 1))).await
+                self.replace(|row| row.0 == *k, |(k, p, v)| Some((k, p, v + 1))).await;
             }
             Step::Flush | Step::Compact => {
                 let foreign = self.relation.snapshot().await.files.foreign;
