@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::batch_query::{map_tables, tables_of};
@@ -70,7 +71,7 @@ impl Scripts {
         let mut moment = loop {
             let timeout = deadline.since(clock.instant());
             let moment = if in_files {
-                Box::pin(timeline.read_files(&served, floor, timeout)).await
+                timeline.read_files(&served, floor, timeout).boxed().await
             } else {
                 timeline.read(&served, floor, timeout).await
             };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{concat_batches, nullif};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
+use futures::FutureExt as _;
 use object_store::memory::InMemory;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Definition;
@@ -52,7 +53,7 @@ impl StoredForm {
         if self.relation.is_log || !self.is_inexact && self.relation.partition_by.is_empty() {
             return Ok(rows);
         }
-        Box::pin(self.convert(rows)).await
+        self.convert(rows).boxed().await
     }
 
     async fn convert(&self, rows: RecordBatch) -> Result<RecordBatch> {
