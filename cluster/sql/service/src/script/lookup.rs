@@ -11,7 +11,7 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
-use futures::TryStreamExt as _;
+use futures::{FutureExt as _, TryStreamExt as _};
 use lru::LruCache;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::Error;
@@ -208,7 +208,7 @@ impl Scripts {
     ) -> Result<(managed::Snapshot, Vec<String>), Stop> {
         let relations = std::slice::from_ref(&plan.path.relation);
         let reader = Reader { floor, settings: plan.reads };
-        let read = Box::pin(self.read(&plan.timeline, relations, &reader, false)).await?;
+        let read = self.read(&plan.timeline, relations, &reader, false).boxed().await?;
         let warnings = self.staleness(&plan.lineage).await.into_iter().chain(read.warning);
         let snapshot = read.snapshots.into_values().next();
         let snapshot = snapshot.ok_or_else(|| Error::Internal("a read has no rows".to_owned()))?;
@@ -235,7 +235,7 @@ impl Scripts {
             let Some(columns) = found.await? else { return Ok(None) };
             Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }))
         };
-        self.statements.with_timeout(plan.timeout, Box::pin(found)).await
+        self.statements.with_timeout(plan.timeout, found.boxed()).await
     }
 }
 
