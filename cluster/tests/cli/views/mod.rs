@@ -1,6 +1,7 @@
 //! Materialized views, tables without a connector, and SUBSCRIBE.
 
 mod failures;
+mod first_update;
 mod purge;
 mod queries;
 mod statements;
