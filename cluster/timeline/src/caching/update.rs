@@ -10,7 +10,7 @@ use rainstorm_engine::connector::timeline::Timestamp;
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
 
-use super::{TINY_ROWS, are_tiny, covers, run, stored_bytes};
+use super::{TINY_ROWS, are_tiny, run, stored_bytes};
 use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};
 use crate::timeline::Timeline;
 
@@ -74,8 +74,6 @@ impl Timeline {
         if written.key_names() != entry.relation.key_names() {
             return Ok(());
         }
-        // The timeline computes what a job has changed with the columns that it knows.
-        let has_unknown_columns = !covers(&written, &entry.relation);
         let writer = Writer::new(&entry.relation, &self.keyed.budget);
         let updater = Updater { timeline: Arc::clone(self), entry: Arc::clone(entry), writer };
         let mut updater = run(false, updater.load(snapshot)).await?;
@@ -83,9 +81,7 @@ impl Timeline {
         while clock.instant() < entry.expiry() {
             let changed = self.with(url, |relation| relation.stored.changed)?;
             let Some(changes) = follower.take(Timestamp::MAX)? else { break };
-            if !self.with(url, |it| Arc::ptr_eq(&it.stored.definition, &written))?
-                || has_unknown_columns && changes.iter().any(|change| change.is_stored)
-            {
+            if !self.with(url, |it| Arc::ptr_eq(&it.stored.definition, &written))? {
                 break;
             }
             let reached = changes.last().map_or(changed, |change| change.at.max(changed));
