@@ -17,8 +17,8 @@ async fn views_are_rebuilt_once_even_if_a_row_has_made_them_fail() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
     cluster.sql(VIEWS).await;
     let failed =
-        cluster.attempt(&format!("{STRICT}; INSERT INTO t VALUES (3, 0); SELECT * FROM c"));
-    assert!(failed.await.stderr.contains("is not running"));
+        cluster.attempt(&format!("{STRICT}; INSERT INTO t VALUES (3, 0); SELECT * FROM c")).await;
+    assert!(failed.stderr.contains("is not running"));
     let ran =
         cluster.attempt(&format!("{STRICT}; DELETE FROM t WHERE k > 1; SELECT * FROM c")).await;
     assert_eq!(ran.rows(), ["40"], "{}", ran.stderr);
