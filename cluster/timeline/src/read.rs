@@ -11,7 +11,7 @@ use rainstorm_engine::connector::filesystem::managed::{
 use rainstorm_engine::connector::http::log_definition;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 use rainstorm_engine::{Error, Result};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use crate::files::{busy, dropped};
 use crate::log::superseded;
@@ -117,6 +117,20 @@ impl Timeline {
         floor: Timestamp,
         timeout: Duration,
     ) -> Result<Moment> {
+        self.hold_files(relations, floor, timeout).await.map(|(moment, _)| moment)
+    }
+
+    /// Like [`read_files`](Self::read_files). No later change is written to the files, merged or
+    /// dropped until the second result is dropped.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    pub async fn hold_files(
+        self: &Arc<Self>,
+        relations: &[Arc<Definition>],
+        floor: Timestamp,
+        timeout: Duration,
+    ) -> Result<(Moment, Vec<OwnedMutexGuard<()>>)> {
         let mut handles = BTreeMap::new();
         for relation in relations.iter().filter(|relation| !relation.is_log) {
             // This absorbs any foreign commit, and leaves little to write under the locks.
@@ -126,7 +140,7 @@ impl Timeline {
         // Nobody else may write later changes to the files.
         let mut guards = Vec::with_capacity(handles.len());
         for handle in handles.values() {
-            guards.push(handle.files.lock().await);
+            guards.push(Arc::clone(&handle.files).lock_owned().await);
         }
         let floor = floor.max(self.now());
         let mut moment = self.read(relations, floor, timeout).await?;
@@ -137,7 +151,7 @@ impl Timeline {
             let files = self.with(url, |relation| relation.files().cloned())?;
             (snapshot.files, snapshot.changes) = (files.ok_or_else(|| busy(url))?, Vec::new());
         }
-        Ok(moment)
+        Ok((moment, guards))
     }
 
     /// Returns a timestamp that no write is later than, whichever leader has acknowledged it.

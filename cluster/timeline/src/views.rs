@@ -125,8 +125,7 @@ impl ViewJob {
 }
 
 impl Timeline {
-    /// Makes a relation a view, unless it is one. A view that an earlier release has built brings its
-    /// `checkpoint`, and its files have the rows of that checkpoint.
+    /// Makes a relation a view, unless it is one.
     ///
     /// # Errors
     /// `Storage` if the files of an input cannot be listed, or the record cannot be stored.
@@ -134,7 +133,6 @@ impl Timeline {
         self: &Arc<Self>,
         view: &Arc<Definition>,
         spec: ViewSpec,
-        checkpoint: Option<Checkpoint>,
     ) -> Result<()> {
         let mut inputs = Vec::with_capacity(spec.inputs.len());
         for input in &spec.inputs {
@@ -150,15 +148,40 @@ impl Timeline {
         if self.is_view(view.url()) {
             return Ok(());
         }
-        let define = |url: &str| self.with(url, |relation| relation.definition_entry());
-        let mut entries = inputs.iter().map(|it| define(&it.url)).collect::<Result<Vec<_>>>()?;
+        self.commit(self.view_entries(view, spec, None)?, (alone, inputs)).await.map(drop)
+    }
+
+    /// Makes a table a view that has a checkpoint. Its files have the rows of that checkpoint, and no
+    /// job writes them any more. The files of its inputs are [held](Self::hold_files) at the checkpoint.
+    ///
+    /// # Errors
+    /// `Storage` if its files cannot be listed, or the record cannot be stored.
+    pub async fn adopt_view(
+        self: &Arc<Self>,
+        view: &Arc<Definition>,
+        spec: ViewSpec,
+        checkpoint: Checkpoint,
+    ) -> Result<()> {
+        let handle = self.load(view).await?;
+        self.commit(self.view_entries(view, spec, Some(checkpoint))?, handle).await.map(drop)
+    }
+
+    fn view_entries(
+        &self,
+        view: &Arc<Definition>,
+        spec: ViewSpec,
+        checkpoint: Option<Checkpoint>,
+    ) -> Result<Vec<(String, Entry)>> {
+        let inputs = spec.inputs.iter().map(|input| input.relation.url());
+        let inputs = inputs.map(|url| self.with(url, |relation| relation.definition_entry()));
+        let mut entries = inputs.collect::<Result<Vec<_>>>()?;
         let foreign = self.with(view.url(), |relation| relation.stored.foreign)?;
         let own = [
             Entry::Define { definition: Arc::clone(view), foreign, rows: 0 },
             Entry::View { spec, checkpoint },
         ];
         entries.extend(own.map(|entry| (view.url().to_owned(), entry)));
-        self.commit(entries, (alone, inputs)).await.map(drop)
+        Ok(entries)
     }
 
     /// Returns whether a relation has been defined as a view.

@@ -59,6 +59,8 @@ use self::store_effects::StoreResult;
 use self::table_maintenance::TableMaintenance;
 use self::view::{View, next_tick};
 use self::view_plan::ViewPlan;
+#[doc(hidden)]
+pub use self::view_plan::view_of;
 use self::worker_channel::Command;
 use crate::context::Context;
 use crate::convert::SharedGraph;

@@ -66,7 +66,7 @@ impl ViewPlan {
     pub(super) async fn define(&self, opener: &Arc<Opener>) -> Result<Arc<Timeline>> {
         let closed = || Error::Invalid("the view needs release 0.3 or later on every node".into());
         let timeline = opener.timeline().await?.ok_or_else(closed)?;
-        Box::pin(timeline.define_view(&self.relation, self.spec.clone(), None)).await?;
+        Box::pin(timeline.define_view(&self.relation, self.spec.clone())).await?;
         Ok(timeline)
     }
 
@@ -80,6 +80,12 @@ impl ViewPlan {
         let reason = format!("the view has the rows of checkpoint {committed}");
         Err(Error::restore(format!("checkpoint {restored}"), reason))
     }
+}
+
+/// Returns the view that a graph maintains on the timeline, if it does.
+#[doc(hidden)]
+pub fn view_of(graph: &JobGraph) -> Option<(Arc<Definition>, ViewSpec)> {
+    ViewPlan::of(graph).map(|plan| (plan.relation, plan.spec))
 }
 
 /// Returns the managed input that a source follows by ticks.

@@ -266,6 +266,8 @@ impl Schedule {
     fn fall_back(&mut self, id: RelationId) -> bool {
         let Some(view) = self.view(id) else { return false };
         let mut known = self.frontier(id).max(Some(view.begun)).unwrap_or_default();
+        // A view of an earlier release may have changed after its checkpoint's timestamp.
+        known = known.max(self.relations.get(&id).map(|it| it.changed).unwrap_or_default());
         if view.shape.uses_clock && view.at.is_some() {
             // Its dependents may have passed ticks at which an earlier leader found it unchanged.
             known = known.max(view.known_since);

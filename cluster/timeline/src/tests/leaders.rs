@@ -82,7 +82,7 @@ impl Leader {
         let input = Input { relation: Arc::clone(&self.table), following: Following::Changes };
         let spec = ViewSpec { inputs: vec![input], period_ms: 1, uses_clock: false };
         let view = definition(name);
-        self.timeline.define_view(&view, spec, None).await.unwrap();
+        self.timeline.define_view(&view, spec).await.unwrap();
         let checkpoint = self.timeline.checkpoint(view.url());
         let position = checkpoint.map(|checkpoint| Timestamp(checkpoint.manifest.parse().unwrap()));
         Copier { job: self.timeline.attach(view.url(), false).unwrap(), position }

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use arrow::array::RecordBatch;
 use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::connector::{
     ConnectorContext, Read, Source as _, Split, SplitReader, SplitState, TableOptions,
 };
 
 use super::commit::log::{CommitLog, Since};
+use super::managed::ticked;
 use super::options::Options;
 use super::source::position::Position;
 use super::source::rank::place_of;
@@ -43,6 +45,9 @@ pub struct History {
     /// The last commit that took rows out of the table, or 0. A follower gets no retractions for
     /// those rows.
     pub last_removal: u64,
+    /// The number of the next commit.
+    #[doc(hidden)]
+    pub end: u64,
     is_empty: bool,
     dropped_until: Option<u64>,
 }
@@ -57,6 +62,7 @@ impl History {
         let state = log.end().state();
         Ok(Self {
             last_removal: state.last_removal.unwrap_or(0),
+            end: log.end().next(),
             is_empty: log.is_empty(),
             dropped_until: state.dropped_until,
         })
@@ -91,6 +97,18 @@ pub fn is_following(splits: &[SplitState]) -> bool {
 pub fn has_read(splits: &[SplitState], end: u64) -> bool {
     let undiscovered = next_commits(splits).map(Option::unwrap_or_default);
     undiscovered.chain(unread_commits(splits)).all(|next| next >= end)
+}
+
+/// Returns the split with which a follower that has read all its files continues on the timeline.
+/// The files have the changes up to `changed`.
+#[doc(hidden)]
+#[must_use]
+pub fn split_on_timeline(table: &str, splits: &[SplitState], changed: Timestamp) -> SplitState {
+    let split = Split { id: table.to_owned(), position: ticked::position(Some(changed)) };
+    // The watermark of a finished file is not that of its rows.
+    let watermarks = splits.iter().filter(|state| !state.finished).map(|state| state.watermark);
+    let start = SplitState::unread(split);
+    SplitState { watermark: watermarks.max().unwrap_or(start.watermark), ..start }
 }
 
 /// Returns the commits of the files that have been discovered and not finished.

@@ -1,9 +1,11 @@
 //! Copies checkpoints that the timeline has committed. It is the write-ahead log of a view's store.
 
+use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::{Error, Result};
 
 use super::{CheckpointStore, HeldHead, MANIFEST, with_checkpoint};
 use crate::checkpoint::manifest::Manifest;
+use crate::checkpoint::outline::Outline;
 use crate::checkpoint::{Kept, migration};
 
 impl Manifest {
@@ -17,6 +19,16 @@ impl Manifest {
         let query = self.query.clone().filter(|_| !held.has_own_checkpoint());
         serde_json::to_string(&Self { query, ..self.clone() })
             .map_err(|error| Error::Internal(format!("encode a manifest: {error}")))
+    }
+
+    /// Returns the checkpoint with this number and the same state, for a graph whose sources and sinks
+    /// are other implementations of the same tables. Its output must have been published.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn continued_by(mut self, graph: &JobGraph, number: u64) -> Self {
+        self.checkpoint.epoch = number;
+        self.sinks.clear();
+        Self { query: Some(Outline::of(graph).into()), ..self }
     }
 
     /// Decodes the result of [`to_json`](Self::to_json).

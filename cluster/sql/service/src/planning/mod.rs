@@ -26,7 +26,7 @@ use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::script::{JobPlan, Script, Step};
+use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
 use rainstorm_planner::user::User;
@@ -40,6 +40,7 @@ use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
+use crate::upgrade::view_graph::{MOVED_VARIABLE, put_on_timeline};
 use crate::users::Users;
 
 /// The setting for the number of tasks per operator.
@@ -304,7 +305,8 @@ impl ScriptPlanner {
     async fn timeline_use(&self, request: &ExecuteRequest) -> TimelineUse {
         let has = |variable| request.variables.contains_key(variable);
         if has(VIEW_VARIABLE) {
-            return if has(TICKED_VARIABLE) { TimelineUse::Reads } else { TimelineUse::None };
+            let is_new = has(TICKED_VARIABLE) && !has(MOVED_VARIABLE);
+            return if is_new { TimelineUse::Reads } else { TimelineUse::None };
         }
         let is_restorable = request.session.is_empty()
             || request.detached
@@ -348,7 +350,8 @@ impl ScriptPlanner {
         let user = User::of(&script.variables);
         let inference = FileInference::new(self.storage.clone(), inferred);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
-        let (mut session, steps) = planned.await?;
+        let (mut session, mut steps) = planned.await?;
+        connect_moved_view(request, &session, &mut steps)?;
         // An earlier version belongs to the restored job, not to the session.
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
         session.settings.use_timeline(TimelineUse::None);
@@ -392,6 +395,25 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Changes the job of a view that release 0.2 has built, if that has moved to the timeline.
+fn connect_moved_view(
+    request: &ExecuteRequest,
+    session: &Session,
+    steps: &mut [TimedStep],
+) -> Result<(), Stop> {
+    let view = request.variables.get(VIEW_VARIABLE);
+    let Some(view) = view.filter(|_| request.variables.contains_key(MOVED_VARIABLE)) else {
+        return Ok(());
+    };
+    for timed in steps {
+        if let Step::Job(job) = &mut timed.step {
+            let definitions = session.catalog.inherited_in_use();
+            put_on_timeline(&mut job.graph, &definitions, view, &request.job_name)?;
+        }
+    }
+    Ok(())
 }
 
 /// Resets the settings that belong to a restored job, and not to the session.

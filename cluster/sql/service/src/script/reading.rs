@@ -14,6 +14,7 @@ use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_engine::connector::http::LogEnds;
 use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
+use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
@@ -69,6 +70,7 @@ impl Scripts {
         }
         let (deadline, mut served) = (clock.instant() + settings.timeout, relations.to_vec());
         let mut moment = loop {
+            let moving = self.await_moves(timeline, &served, deadline).await?;
             let timeout = deadline.since(clock.instant());
             let moment = if in_files {
                 timeline.read_files(&served, floor, timeout).boxed().await
@@ -85,7 +87,8 @@ impl Scripts {
                 served = rebuilt;
                 continue;
             }
-            let moment = moment?;
+            let mut moment = moment?;
+            moment.behind.extend(moving);
             let is_stuck = |view: &Arc<Definition>| {
                 moment.behind.iter().any(|behind| behind.url == view.url())
                     && self.is_out_of_service(&view.name, catalog, floor)
@@ -111,6 +114,30 @@ impl Scripts {
             format!("{warning}; the statement reads the newest rows, which may disagree with other tables and views")
         });
         Ok(Read { snapshots: snapshots.collect(), warning })
+    }
+
+    /// Waits for the views of release 0.2 that are moving to the timeline. Returns those that still are.
+    async fn await_moves(
+        &self,
+        timeline: &Timeline,
+        relations: &[Arc<Definition>],
+        deadline: Instant,
+    ) -> Result<Vec<Behind>> {
+        let views = || relations.iter().filter(|relation| relation.url().contains("/view-"));
+        while views().next().is_some() {
+            let catalog = &self.planner.catalog.snapshot().await?.catalog;
+            let moving = views().filter(|view| {
+                self.is_moving(&view.name, catalog, timeline) && as_served(view, catalog) == **view
+            });
+            let behind =
+                |view: &Arc<Definition>| Behind { url: view.url().to_owned(), is_blocked: false };
+            let moving: Vec<_> = moving.map(behind).collect();
+            if moving.is_empty() || self.node.clock.instant() >= deadline {
+                return Ok(moving);
+            }
+            self.node.clock.sleep(REBUILD_INTERVAL).await;
+        }
+        Ok(Vec::new())
     }
 
     /// Writes the recent changes of the relations that these scans read by their paths.

@@ -18,7 +18,7 @@ mod snapshot;
 mod stored;
 #[cfg(test)]
 mod tests;
-mod ticked;
+pub(crate) mod ticked;
 mod updates;
 mod writer;
 

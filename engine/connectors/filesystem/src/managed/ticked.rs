@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use rainstorm_base::format::Format;
-use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::batch::{Batch, RowKind, record_batch};
 use rainstorm_core::connector::timeline::{Definition, Following, ManagedScan, Reads, Timestamp};
 use rainstorm_core::connector::{
     ConnectorContext, Fetch, ORDER_COLUMNS, RowDetails, SourceReader, SourceRef, Split,
@@ -34,7 +34,7 @@ struct Position {
     changed: Option<Timestamp>,
 }
 
-fn position(changed: Option<Timestamp>) -> String {
+pub(crate) fn position(changed: Option<Timestamp>) -> String {
     serde_json::json!(Position { version: FORMAT.version(), changed }).to_string()
 }
 
@@ -43,15 +43,19 @@ pub(crate) fn ticked_source(spec: &SourceSpec, context: &ConnectorContext) -> Op
     let ManagedScan { relation, reads, .. } = ManagedScan::of(&spec.options).ok()??;
     let Reads::Ticks(following) = reads else { return None };
     let fields = spec.schema.fields().iter();
-    let stored = fields.filter(|field| !ORDER_COLUMNS.contains(&field.name().as_str()));
+    let has_lines = following == Following::Lines;
+    let kind = relation.kind_column.as_ref().filter(|_| has_lines);
+    let has_kind = kind.is_some_and(|name| spec.schema.index_of(name).is_ok());
+    let stored = fields.skip(has_kind.into());
+    let stored = stored.filter(|field| !ORDER_COLUMNS.contains(&field.name().as_str()));
     let columns = Arc::new(Schema::new(stored.cloned().collect::<Vec<_>>()));
     // Only these scans can be the table of a temporal join, to which a lone retraction is a deletion.
-    let has_versions = spec.watermark.is_some() || spec.request().feeds_lookups;
+    let has_versions = has_lines || spec.watermark.is_some() || spec.request().feeds_lookups;
     let key = relation.key_names().into_iter().map(|name| columns.index_of(name).ok());
     let key = key.collect::<Option<Vec<_>>>().filter(|key| has_versions && !key.is_empty());
     let (schema, has_filters) = (Arc::clone(&spec.schema), !spec.filters.is_empty());
     let context = context.clone();
-    let scan = Scan { relation, following, schema, columns, key, has_filters, context };
+    let scan = Scan { relation, following, schema, columns, has_kind, key, has_filters, context };
     Some(enumerated(Arc::new(TickedSource(Arc::new(scan)))))
 }
 
@@ -61,8 +65,10 @@ struct Scan {
     following: Following,
     /// The columns that are emitted.
     schema: SchemaRef,
-    /// The same without the order columns.
+    /// The same without the row kind and the order columns.
     columns: SchemaRef,
+    /// Whether the first column is the row kind, which then replaces the weights.
+    has_kind: bool,
     /// The key within `columns`, if the two rows of an update must be neighbors.
     key: Option<Vec<usize>>,
     has_filters: bool,
@@ -112,17 +118,28 @@ impl Scan {
         }
         let changes = net(parts, &self.columns, &self.context);
         Ok(match self.key.as_ref().filter(|_| has_retractions) {
+            Some(key) if self.following == Following::Lines => {
+                Updates::new(&self.columns, key)?.into_upserts().pair(changes)
+            }
             Some(key) => Updates::new(&self.columns, key)?.pair(changes),
             None => changes,
         })
     }
 
-    /// Adds the order columns that the scan reads: the timestamp, no file name, and the row's number.
-    fn numbered(&self, rows: RecordBatch, changed: Timestamp, first: i64) -> Result<RecordBatch> {
+    /// Adds the row kind and the order columns that the scan reads. Those are the timestamp, which is
+    /// above the rank of any file, no file name, and the row's number.
+    fn numbered(&self, batch: &Batch, changed: Timestamp, first: i64) -> Result<RecordBatch> {
+        let rows = batch.rows();
         if self.schema.fields().len() == self.columns.fields().len() {
-            return Ok(rows);
+            return Ok(rows.clone());
         }
         let (count, mut columns) = (rows.num_rows(), rows.columns().to_vec());
+        if self.has_kind {
+            let is_deletion = |row| batch.weights().is_some_and(|weights| weights.value(row) < 0);
+            let kind = |row| if is_deletion(row) { RowKind::Delete } else { RowKind::Insert };
+            let kinds = StringViewArray::from_iter_values((0..count).map(|row| kind(row).symbol()));
+            columns.insert(0, Arc::new(kinds));
+        }
         for field in &self.schema.fields()[columns.len()..] {
             let column: ArrayRef = match ORDER_COLUMNS.iter().position(|it| it == field.name()) {
                 Some(0) => Arc::new(Int64Array::from_value(changed.0 as i64, count)),
@@ -155,8 +172,7 @@ impl SplitEnumerator for TickedSource {
 
     async fn reader(&self) -> Result<Box<dyn SourceReader>> {
         let scan = Arc::clone(&self.0);
-        if scan.has_filters || !matches!(scan.following, Following::Insertions | Following::Changes)
-        {
+        if scan.has_filters || scan.following == Following::Offsets {
             let name = &scan.relation.name;
             return Err(Error::Internal(format!("'{name}' cannot be followed as it was planned")));
         }
@@ -201,10 +217,9 @@ impl SourceReader for TickedReader {
             match tick.pieces.try_next().await? {
                 Some(Piece::Start(changed)) => tick.changed = changed,
                 Some(Piece::Rows(batch)) => {
-                    let (rows, weights) = batch.into_parts();
-                    let rows = self.scan.numbered(rows, tick.changed, tick.rows)?;
+                    let rows = self.scan.numbered(&batch, tick.changed, tick.rows)?;
                     tick.rows += rows.num_rows() as i64;
-                    break (rows, weights);
+                    break (rows, batch.into_parts().1.filter(|_| !self.scan.has_kind));
                 }
                 None => {
                     (self.changed, self.has_ticked) = (Some(tick.changed), true);

@@ -18,6 +18,8 @@ const BATCH_ROWS: usize = 8192;
 /// The retractions of one tick that have yet to be emitted. The join holds the same rows.
 pub(super) struct Updates {
     key: Vec<usize>,
+    /// Whether the old row of an update is left out.
+    are_upserts: bool,
     converter: RowConverter,
     batches: Vec<RecordBatch>,
     /// The batch and the row of each retraction, by its key.
@@ -33,7 +35,18 @@ impl Updates {
     pub(super) fn new(columns: &SchemaRef, key: &[usize]) -> Result<Self> {
         let field = |column: &usize| SortField::new(columns.field(*column).data_type().clone());
         let converter = RowConverter::new(key.iter().map(field).collect()).map_err(failed)?;
-        Ok(Self { key: key.to_vec(), converter, batches: Vec::new(), retracted: HashMap::new() })
+        Ok(Self {
+            key: key.to_vec(),
+            are_upserts: false,
+            converter,
+            batches: Vec::new(),
+            retracted: HashMap::new(),
+        })
+    }
+
+    /// Leaves out the old row of each update.
+    pub(super) fn into_upserts(self) -> Self {
+        Self { are_upserts: true, ..self }
     }
 
     /// Reorders net changes, whose retractions come first. The deletions come last.
@@ -63,7 +76,7 @@ impl Updates {
                 is_kept = true;
                 continue;
             }
-            let old = self.retracted.remove(key.data());
+            let old = self.retracted.remove(key.data()).filter(|_| !self.are_upserts);
             picks.extend(old.into_iter().chain([(own, row)]));
             weights.extend(old.map(|_| -1).into_iter().chain([1]));
         }

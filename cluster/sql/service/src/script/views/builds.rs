@@ -23,6 +23,9 @@ pub(crate) struct Views {
     pub(super) index: tokio::sync::Mutex<Index>,
     /// Whether the task that follows the catalog has been started.
     pub(super) is_watching: AtomicBool,
+    /// Held while a build of release 0.2 moves to the timeline, and whether none is left.
+    pub(super) moving: tokio::sync::Mutex<()>,
+    pub(super) have_moved: AtomicBool,
     /// Cancelled when the master stops leading.
     pub(crate) stopped: CancellationToken,
 }

@@ -11,12 +11,14 @@
 //! - `stored`: submits, resumes, stops and removes the job of a build
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
+//! - `moving`: when a build of release 0.2 moves to the timeline
 //! - `origins`: whether a new build would lose rows
 //! - `builds`: what the leader knows of each build
 
 mod backlog;
 mod builds;
 mod inputs;
+mod moving;
 mod origins;
 mod reconciler;
 mod retry;

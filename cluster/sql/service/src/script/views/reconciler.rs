@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use super::backlog::Backlog;
 use super::builds::{Build, Failed, Report, Role};
 use super::inputs::{Inputs, followed};
+use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
 use super::origins::not_rebuilt;
 use super::retry::{Retry, Since};
 use super::stored::StoredBuild;
@@ -57,6 +58,8 @@ pub(super) struct Reconciler {
     checked: u64,
     retry: Retry,
     replaced_at: Option<Instant>,
+    /// The earliest time at which a build of release 0.2 tries to move to the timeline.
+    next_move: Instant,
 }
 
 impl Reconciler {
@@ -71,6 +74,7 @@ impl Reconciler {
             checked: 0,
             retry: Retry::default(),
             replaced_at: None,
+            next_move: Instant::MIN,
         }
     }
 
@@ -217,7 +221,7 @@ impl Reconciler {
             }
             _ => {}
         }
-        let stored = self.scripts.node.job_records().read(&self.build.name).await?;
+        let stored = self.stored().record().await?;
         let cause = self.cause_of_rebuild(record, &stored).await?;
         if let Some(cause) = self.lost_input(&tables).or(cause) {
             return self.rebuild(view, record, catalog, &cause).await;
@@ -281,6 +285,9 @@ impl Reconciler {
             self.retry.worked();
             self.report(Report::Active);
         }
+        if record.served == Some(record.build) && self.stored().own_timeline().is_none() {
+            return self.move_to_timeline(&job, &view.name, changes).await;
+        }
         if record.served == Some(record.build) {
             return Ok(if has_worked { Wait::End(job) } else { Wait::Progress(changes) });
         }
@@ -297,6 +304,32 @@ impl Reconciler {
             self.checked = published;
         }
         Ok(Wait::Progress(changes))
+    }
+
+    /// Moves a build of release 0.2 once its job runs and every node has been upgraded.
+    async fn move_to_timeline(
+        &mut self,
+        job: &Job,
+        view: &str,
+        changes: watch::Receiver<()>,
+    ) -> Result<Wait> {
+        let clock = Arc::clone(&self.scripts.node.clock);
+        let Some(timeline) = self.timeline.clone().filter(|_| self.next_move <= clock.instant())
+        else {
+            return Ok(Wait::Until(clock.instant() + UPGRADE_INTERVAL));
+        };
+        if job.state() != JobState::Running {
+            return Ok(Wait::Progress(changes));
+        }
+        if let Err(error) = Box::pin(self.stored().try_move(&timeline, view, job)).await {
+            tracing::warn!(view, %error, "a materialized view cannot move to the timeline yet");
+        }
+        self.next_move = clock.instant() + MOVE_PAUSE;
+        if matches!(job.state(), JobState::Cancelling | JobState::Cancelled) {
+            job.ended().await;
+            (self.job, self.inputs) = (None, None);
+        }
+        Ok(AT_ONCE)
     }
 
     async fn complete(&mut self, view: &TableDefinition, record: &Materialization) -> Result<Wait> {

@@ -39,7 +39,7 @@ pub(super) struct StoredBuild<'a> {
 
 impl<'a> StoredBuild<'a> {
     /// Returns the timeline if the build is on it.
-    fn own_timeline(self) -> Option<&'a Arc<Timeline>> {
+    pub(super) fn own_timeline(self) -> Option<&'a Arc<Timeline>> {
         self.timeline.filter(|timeline| timeline.is_view(&self.build.url))
     }
 

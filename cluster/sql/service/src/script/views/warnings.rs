@@ -49,6 +49,10 @@ impl Lineage {
         Self(views)
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_str())
+    }
+
     /// Returns the views that the first one depends on.
     pub(super) fn inputs(&self) -> &[(String, Materialization)] {
         self.0.get(1..).unwrap_or_default()

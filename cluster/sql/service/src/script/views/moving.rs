@@ -1,0 +1,96 @@
+//! Decides when a build of release 0.2 [moves](crate::upgrade::view_move) to the timeline.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rainstorm_engine::Result;
+use rainstorm_jobs::record::JobRecord;
+use rainstorm_master::registry::job::Job;
+use rainstorm_planner::catalog::{Catalog, Relation, TableDefinition};
+use rainstorm_timeline::Timeline;
+
+use super::builds::Report;
+use super::stored::StoredBuild;
+use super::warnings::Lineage;
+use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
+use crate::script::Scripts;
+use crate::upgrade::view_move::{Move, mark_as_moved};
+
+/// How often a build looks whether the last node has been upgraded.
+pub(super) const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a move that has not succeeded.
+pub(super) const MOVE_PAUSE: Duration = Duration::from_secs(10);
+
+impl StoredBuild<'_> {
+    /// Tries to move a running build. Its job may be stopped even if that fails.
+    pub(super) async fn try_move(
+        self,
+        timeline: &Arc<Timeline>,
+        view: &str,
+        job: &Job,
+    ) -> Result<()> {
+        let (Scripts { node, planner, views, .. }, name) = (&**self.scripts, &self.build.name);
+        let record = node.job_records().read(name).await?;
+        let definitions = planner.catalog.parse(record.definitions().catalog.clone()).await?;
+        // A move holds the files of its inputs, to which another one may have to commit.
+        let _alone = views.moving.lock().await;
+        let store = self.scripts.checkpoints_of(name);
+        if (Move { node, timeline, view, job, store, definitions }).run().await? {
+            tracing::info!(view, "a materialized view has moved to the timeline");
+        } else {
+            tracing::warn!(
+                view,
+                "a materialized view is too far behind to move to the timeline yet"
+            );
+        }
+        Ok(())
+    }
+
+    /// Reads its job record, after marking it if the build has just moved.
+    pub(super) async fn record(self) -> Result<JobRecord> {
+        let (records, name) = (self.scripts.node.job_records(), &self.build.name);
+        let record = records.read(name).await?;
+        let is_unmarked = record.submission.as_ref().is_some_and(|submission| {
+            let has = |variable| submission.request.variables.contains_key(variable);
+            has(VIEW_VARIABLE) && !has(TICKED_VARIABLE)
+        });
+        if !is_unmarked || self.own_timeline().is_none() {
+            return Ok(record);
+        }
+        // The last script writes the record until it releases the name.
+        let waited = self.scripts.node.clock.sleep(MOVE_PAUSE);
+        let _claim = self.scripts.jobs.claim(name, &[], waited).await?;
+        records.update(name, |record| mark_as_moved(record, TICKED_VARIABLE)).await?;
+        records.read(name).await
+    }
+}
+
+impl Scripts {
+    /// Returns whether a view or one of its inputs is about to move. Until then, it has no timestamp
+    /// in common with its inputs.
+    pub(in crate::script) fn is_moving(
+        &self,
+        view: &str,
+        catalog: &Catalog,
+        timeline: &Timeline,
+    ) -> bool {
+        if self.views.have_moved.load(Ordering::Acquire) {
+            return false;
+        }
+        let outside = |table: &TableDefinition| {
+            let url = table.options.get("path").filter(|_| table.is_materialized_view())?;
+            let build = self.views.build(url.rsplit('/').next()?);
+            let report = build.map(|build| build.report()).unwrap_or_default();
+            (!timeline.is_view(url) && report != Report::Complete).then_some(report)
+        };
+        let is_outside = |relation: &Relation| matches!(relation, Relation::Table(table) if outside(table).is_some());
+        if !catalog.relations().any(is_outside) {
+            self.views.have_moved.store(true, Ordering::Release);
+        }
+        let lineage = Lineage::of(catalog, view);
+        let mut views = lineage.names().filter_map(|name| catalog.exact_table(name));
+        // A statement that reads a view which does not run is warned of that.
+        views.any(|view| outside(view) == Some(Report::Active))
+    }
+}
