@@ -114,13 +114,13 @@ impl Opener {
     pub fn sink(self: &Arc<Self>, spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
         let sink = connector::sink(spec, context)?;
         let SinkTarget::Connector { options, .. } = &spec.target else { return Ok(sink) };
-        Ok(match Definition::of_sink(spec) {
-            Some(definition) if ManagedSink::of(options)?.is_none() => {
-                let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
-                Arc::new(TimelineSink::new(sink, table))
-            }
-            _ => sink,
-        })
+        // The schema of a view's sink is not that of its files.
+        if ManagedSink::of(options)?.is_some() {
+            return Ok(sink);
+        }
+        let Some(definition) = Definition::of_sink(spec) else { return Ok(sink) };
+        let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
+        Ok(Arc::new(TimelineSink::new(sink, table)))
     }
 
     /// Has the changes of a relation written to its files at once, for as long as the result is kept.
