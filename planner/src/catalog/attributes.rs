@@ -39,6 +39,11 @@ pub(crate) fn is_attribute(key: &str) -> bool {
     key.starts_with(PREFIX)
 }
 
+/// Returns whether an option holds the enforcement of the key, or the defaults.
+pub(crate) fn is_constraint(key: &str) -> bool {
+    [ENFORCED_KEY, DEFAULTS].contains(&key)
+}
+
 impl TableDefinition {
     /// Returns whether its PRIMARY KEY is enforced.
     #[doc(hidden)]
@@ -112,7 +117,7 @@ impl TableDefinition {
 
     /// Returns the options of its CREATE TABLE, in which the key and the defaults have their own syntax.
     pub(crate) fn printed_options(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.options.iter().filter(|(key, _)| ![ENFORCED_KEY, DEFAULTS].contains(&key.as_str()))
+        self.options.iter().filter(|(key, _)| !is_constraint(key))
     }
 
     /// Names a feature of the table or view that release 0.2 cannot read, if it has any.

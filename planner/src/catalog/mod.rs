@@ -29,7 +29,7 @@ use sqlparser::ast::{Expr, Query};
 
 #[doc(hidden)]
 pub use self::attributes::Index;
-pub(crate) use self::attributes::is_attribute;
+pub(crate) use self::attributes::{is_attribute, is_constraint};
 pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;
 pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};

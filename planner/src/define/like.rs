@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::Ident;
 
-use crate::catalog::{Column, ColumnKind, TableDefinition};
+use crate::catalog::{Column, ColumnKind, TableDefinition, is_constraint};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::pin::{Pin, needs_no_pin};
 use crate::session::QueryContext;
@@ -104,13 +104,8 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
         table.watermark = None;
     }
     if excludes(LikeFeature::Options) {
-        let (is_enforced, defaults) = (table.has_enforced_key(), table.defaults());
         table.connector.clear();
-        table.options.retain(|key, _| key == DIALECT);
-        table.set_enforced_key(is_enforced);
-        for (column, sql) in defaults {
-            table.set_default(&column, Some(sql));
-        }
+        table.options.retain(|key, _| key == DIALECT || is_constraint(key));
     }
 }
 

@@ -7,7 +7,7 @@ use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
 use super::like::{overwrites, template};
-use crate::catalog::{Column, ColumnKind, TableDefinition};
+use crate::catalog::{Column, ColumnKind, TableDefinition, is_constraint};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
 use crate::infer;
@@ -92,7 +92,7 @@ impl Definer<'_> {
         let connector = create.options.iter().find(|option| option.key == "connector");
         if connector.is_some_and(|connector| connector.value != table.connector) {
             // The options that LIKE copied belong to another connector.
-            table.options.clear();
+            table.options.retain(|key, _| is_constraint(key));
         }
         for option in create.with_options() {
             if option.key == "connector" {
