@@ -40,6 +40,7 @@ use rainstorm_jobs::CheckpointStore;
 use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::prepared::literal_variables;
 use rainstorm_planner::script::Step;
+use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::ExecuteRequest;
 use tokio::sync::MutexGuard;
 
@@ -187,6 +188,10 @@ fn sources_of(step: &Step) -> Vec<SourceSpec> {
         |spec: &SourceSpec| spec.query.as_deref().map_or_else(|| vec![spec.clone()], tables_of);
     match step {
         Step::Batch { query, .. } => tables_of(query),
+        Step::Write(write) => {
+            let mut write = WritePlan::clone(write);
+            write.queries_mut().into_iter().flat_map(|query| tables_of(query)).collect()
+        }
         Step::Job(job) => {
             job.graph.stages.iter().filter_map(|it| it.source.as_ref()).flat_map(tables).collect()
         }
