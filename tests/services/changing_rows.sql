@@ -1,0 +1,94 @@
+-- Each line must give the same tag and rows, or the same SQLSTATE, as in PostgreSQL.
+CREATE TABLE t (id INT PRIMARY KEY, a INT NOT NULL DEFAULT 7, b VARCHAR DEFAULT 'none')
+CREATE TABLE s (id INT, a INT)
+INSERT INTO t VALUES (1, 10, 'x'), (2, 20, 'y'), (3, DEFAULT, NULL)
+INSERT INTO t (id) VALUES (4) RETURNING *
+INSERT INTO t (b, id) SELECT 'z', 5 RETURNING a + id AS sum, t.b
+INSERT INTO s VALUES (1, 1), (1, 1), (2, 2), (9, 9), (NULL, NULL), (NULL, NULL)
+INSERT INTO s DEFAULT VALUES RETURNING *
+INSERT INTO s SELECT id, a FROM t WHERE id > 100 RETURNING id
+
+-- Constraints.
+INSERT INTO t VALUES (6, 1, 'new'), (1, 1, 'old')
+INSERT INTO t VALUES (6, 1, 'a'), (6, 2, 'b')
+INSERT INTO t SELECT id + 100, a, 'twice' FROM s WHERE id = 1
+INSERT INTO t SELECT id + 100, a, 'null' FROM s WHERE id IS NULL
+INSERT INTO t VALUES (NULL, 1, 'a')
+INSERT INTO t VALUES (6, NULL, 'a')
+INSERT INTO t DEFAULT VALUES
+UPDATE t SET a = NULL WHERE id = 2
+UPDATE t SET id = NULL WHERE id = 2
+UPDATE t SET id = 1 WHERE id = 2
+UPDATE t SET id = 50 WHERE id < 3
+UPDATE t SET a = 100 / (id - 2)
+UPDATE t SET c = 1
+UPDATE missing SET a = 1
+SELECT * FROM t
+
+-- UPDATE.
+UPDATE t SET a = a + 1
+UPDATE t SET a = a WHERE id = 1
+UPDATE t SET a = 0 WHERE id = 99
+UPDATE t SET a = 0 WHERE NULL RETURNING id
+UPDATE t AS x SET a = x.a * 2, b = CAST(a AS VARCHAR) WHERE x.id IN (1, 2) RETURNING x.*
+UPDATE t x SET a = DEFAULT, b = DEFAULT WHERE id = 1 RETURNING a, b
+UPDATE t SET (a, b) = (id * 3, 'pair') WHERE id = 3 RETURNING *
+UPDATE t SET (a, b) = ROW(DEFAULT, b || '!') WHERE id = 3 RETURNING *
+UPDATE t SET (a, b) = (SELECT MAX(a), 'most' FROM s) WHERE id = 4 RETURNING *
+UPDATE t SET (a, b) = (SELECT s.a, 'of s' FROM s WHERE s.id = t.id) WHERE id = 2 RETURNING *
+UPDATE t SET a = (SELECT COUNT(*) FROM s WHERE s.id = t.id) RETURNING id, a
+UPDATE t SET a = a + (SELECT SUM(a) FROM t) WHERE id NOT IN (SELECT id FROM s WHERE a < 5)
+UPDATE t SET b = 'known' WHERE EXISTS (SELECT 1 FROM s WHERE s.id = t.id) RETURNING id
+UPDATE t SET a = t.a + s.a FROM s WHERE s.id = t.id RETURNING t.*, s.a
+UPDATE t SET a = v.n FROM (VALUES (4, 44), (5, 55)) AS v (id, n) WHERE v.id = t.id RETURNING *
+UPDATE t SET a = p.a FROM t AS p JOIN s ON s.id = p.id WHERE t.id = p.id + 2
+WITH two AS (SELECT 2 AS id) UPDATE t SET b = 'with' WHERE id IN (SELECT id FROM two) RETURNING *
+UPDATE t SET id = id + 10 WHERE id > 3 RETURNING id
+UPDATE t SET a = 1 WHERE id = 1 RETURNING (SELECT MAX(id) FROM s) + a
+SELECT * FROM t
+
+-- Equal rows of a table without a key.
+UPDATE s SET a = 5 WHERE id = 1 RETURNING *
+UPDATE s SET a = s.a + 1 FROM t WHERE t.id > s.id RETURNING s.*
+UPDATE s SET id = 0 WHERE id IS NULL
+INSERT INTO s VALUES (1, 6), (1, 7)
+UPDATE s SET a = a + 1 WHERE id = 1
+SELECT * FROM s
+DELETE FROM s USING t WHERE t.id > s.id AND s.a = 7 RETURNING s.*
+SELECT * FROM s
+
+-- ON CONFLICT.
+INSERT INTO t VALUES (1, 0, 'no'), (20, 0, 'yes'), (20, 1, 'no') ON CONFLICT DO NOTHING RETURNING *
+INSERT INTO t (id) SELECT 1 ON CONFLICT (id) DO NOTHING
+INSERT INTO t (id, a) VALUES (1, 5), (21, 5) ON CONFLICT (id) DO UPDATE SET a = t.a + excluded.a RETURNING *
+INSERT INTO t AS o (id, a) VALUES (1, 3), (2, 300) ON CONFLICT (id) DO UPDATE SET a = excluded.a WHERE excluded.a > o.a RETURNING o.*
+INSERT INTO t (id) VALUES (3) ON CONFLICT ON CONSTRAINT t_pkey DO UPDATE SET (a, b) = (excluded.a, DEFAULT) RETURNING *
+INSERT INTO t (id, a) VALUES (21, 0) ON CONFLICT (id) DO UPDATE SET id = 22 RETURNING *
+INSERT INTO t (id, a) VALUES (22, 0) ON CONFLICT (id) DO UPDATE SET id = 1
+INSERT INTO t (id, a) VALUES (22, 0) ON CONFLICT (id) DO UPDATE SET a = NULL
+INSERT INTO t (id, a) VALUES (22, 0) ON CONFLICT (id) DO UPDATE SET a = a + 1
+INSERT INTO t (id, a) VALUES (1, 1), (1, 2) ON CONFLICT (id) DO UPDATE SET a = excluded.a
+INSERT INTO t (id, a) VALUES (30, 1), (30, 2) ON CONFLICT (id) DO UPDATE SET a = excluded.a
+INSERT INTO t (id, a) SELECT id, COUNT(*) FROM s GROUP BY id ON CONFLICT (id) DO UPDATE SET a = (SELECT MAX(a) FROM t) + excluded.a
+INSERT INTO s VALUES (2, 3) ON CONFLICT DO NOTHING
+SELECT * FROM t
+
+-- DELETE.
+DELETE FROM t WHERE id = 99
+DELETE FROM t AS x WHERE x.id = 22 RETURNING x.a, b
+DELETE FROM t USING s WHERE s.id = t.id AND s.id < 2 RETURNING t.id
+WITH most AS (SELECT MAX(id) AS id FROM t) DELETE FROM t WHERE id = (SELECT id FROM most)
+INSERT INTO t VALUES (1, 1, 'again')
+SELECT * FROM t
+DELETE FROM s RETURNING *
+DELETE FROM t
+SELECT (SELECT COUNT(*) FROM t), COUNT(*) FROM s
+
+-- A key of several columns.
+CREATE TABLE pairs (n DECIMAL(5, 2), d DATE, k VARCHAR, CONSTRAINT pair PRIMARY KEY (k, d))
+INSERT INTO pairs VALUES (1.005, '2024-01-01', 'a'), (2, '2024-01-02', 'a')
+INSERT INTO pairs VALUES (3, DATE '2024-01-01', 'a')
+INSERT INTO pairs VALUES (3, '2024-01-01', 'a') ON CONFLICT (d, k) DO UPDATE SET n = pairs.n / 3 RETURNING *
+UPDATE pairs SET d = '2025-05-05', n = 7.777 WHERE k = 'a' AND d = '2024-01-02' RETURNING *
+UPDATE pairs SET n = n * 1000
+SELECT * FROM pairs
