@@ -23,7 +23,7 @@ async fn with_view(server: &Cluster) -> Raw {
 }
 
 #[tokio::test]
-async fn a_lookup_returns_what_a_scan_does() {
+async fn a_lookup_returns_what_a_scan_does_without_running_a_query() {
     let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     raw.rows("SET TimeZone = 'Asia/Tokyo'").await;
@@ -41,6 +41,9 @@ async fn a_lookup_returns_what_a_scan_does() {
         raw.rows("SET 'state.memory-budget' = '1 b'").await;
         // The second is answered without a call to the leader.
         assert_eq!([raw.query(query).await, raw.query(query).await], [&*scanned; 2], "{query}");
+        if rows > 0 {
+            raw.state(&scan).await;
+        }
         raw.rows("RESET 'state.memory-budget'").await;
     }
     let mut scanned = raw.rows("SELECT counts, x.* FROM v x WHERE 1 = 1").await;
@@ -188,8 +191,7 @@ async fn a_lookup_in_a_view_that_is_behind_warns_or_fails() {
     let mut raw = with_view(&server).await;
     raw.rows("ALTER MATERIALIZED VIEW v SUSPEND; INSERT INTO t (id) VALUES (9)").await;
     let lookup = "SELECT total FROM v WHERE id = 1 AND name = 'a'";
-    for (setting, expected) in [("warn", "may disagree"), ("error", "'read.on-timeout' is 'error'")]
-    {
+    for (setting, expected) in [("warn", "may disagree"), ("error", "error 55P03")] {
         raw.rows(&format!("SET 'read.on-timeout' = '{setting}'")).await;
         for replies in [raw.query(lookup).await, raw.query(lookup).await] {
             assert_eq!(replies.iter().filter(|it| it.contains(expected)).count(), 1, "{replies:?}");

@@ -154,16 +154,18 @@ impl Source for Scan {
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
+        let mut memory_bytes = 0;
         let batches: Batches = match self.origin().await? {
             Origin::Files(files) => return files.open(split).await,
             Origin::Cache(rows, None) => Box::new(rows.clone().scan().map(Ok)),
             Origin::Cache(rows, Some(places)) => {
                 let chunks: Vec<_> = places.chunks(TARGET_BATCH_ROWS).map(<[_]>::to_vec).collect();
                 let rows = rows.clone();
+                memory_bytes = size_of_val(&places[..]);
                 Box::new(chunks.into_iter().map(move |it| rows.rows_at(&it).map(|it| (it, None))))
             }
         };
-        Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec) }))
+        Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec), memory_bytes }))
     }
 
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
@@ -177,6 +179,8 @@ type Batches = Box<dyn Iterator<Item = Result<(RecordBatch, Option<BooleanArray>
 struct Reader {
     batches: Batches,
     spec: Arc<SourceSpec>,
+    /// The size of the places that it reads. The rows count against the budget of the store.
+    memory_bytes: usize,
 }
 
 #[async_trait]
@@ -209,8 +213,7 @@ impl SplitReader for Reader {
         0
     }
 
-    /// The rows count against the budget of the store.
     fn memory_bytes(&self) -> usize {
-        0
+        self.memory_bytes
     }
 }

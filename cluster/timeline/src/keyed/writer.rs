@@ -129,7 +129,7 @@ impl Writer {
         self.account()
     }
 
-    /// Appends rows. As in the relation's files, each replaces any row with its key.
+    /// Appends rows. Each replaces any row with its key, which thus stays unique.
     fn insert(&mut self, rows: &RecordBatch) -> Result<()> {
         let ids = self.next_id..self.next_id + rows.num_rows() as u64;
         self.next_id = ids.end;
