@@ -82,9 +82,8 @@ def sample(database: Database, seconds: float, has_ended: Event) -> dict[str, fl
     start, cpu_seconds = time.monotonic(), database.cpu_seconds()
     has_ended.wait(seconds)
     cores = (database.cpu_seconds() - cpu_seconds) / (time.monotonic() - start)
-    memory, files = database.resident_mib(), database.rainstorm.rows("fs", "ls", "--recursive")
-    sizes = [file["size"] for file in files if file["size"] is not None]
-    figures = [memory["m1"], memory["w1"], len(sizes), sum(sizes) / 2**20, cores]
+    memory, (size, files, *_) = database.resident_mib(), database.rainstorm.run("fs", "du").split()
+    figures = [memory["m1"], memory["w1"], int(files), int(size) / 2**20, cores]
     return dict(zip(SLACK, figures, strict=True))
 
 
