@@ -151,15 +151,18 @@ def test_two_views_never_disagree_and_an_alert_stays_empty(writer, reader):
         wait_until("the views have changed several times", has_seen_enough)
 
 
-def test_the_path_of_a_table_has_every_acknowledged_write(database, writer, reader):
+def test_the_path_of_a_table_has_every_acknowledged_write(writer, reader):
     writer.execute("CREATE TABLE by_path (n INT); INSERT INTO by_path VALUES (1), (2)")
     definition = rows(writer, "SHOW CREATE TABLE by_path")[0][0]
     path = next(part for part in definition.split("'") if part.startswith("sdfs:///tables/"))
     reader.execute(f"""CREATE TEMPORARY TABLE files (n INT)
         WITH ('connector' = 'filesystem', 'format' = 'parquet', 'path' = '{path}')""")
-    assert rows(reader, "SELECT n FROM files ORDER BY n") == [(1,), (2,)]
+    inferred = f"SELECT n FROM '{path}' ORDER BY n"
+    assert rows(reader, inferred) == [(1,), (2,)]
+    writer.execute("INSERT INTO by_path VALUES (5)")
+    assert rows(reader, "SELECT n FROM files ORDER BY n") == [(1,), (2,), (5,)]
     writer.execute("UPDATE by_path SET n = 3 WHERE n = 1; INSERT INTO by_path VALUES (4)")
-    assert rows(reader, f"SELECT n FROM '{path}' ORDER BY n") == [(2,), (3,), (4,)]
+    assert rows(reader, inferred) == [(2,), (3,), (4,), (5,)]
 
 
 def test_a_state_that_the_table_never_had_does_not_fail_a_view(writer):

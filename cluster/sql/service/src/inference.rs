@@ -12,8 +12,11 @@ use rainstorm_engine::connector::inference::column_lookup;
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::infer::{Inference, InferenceScope};
+use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
+
+use crate::table_paths;
 
 /// Begins the paths in SDFS.
 const SDFS: &str = "sdfs://";
@@ -67,6 +70,10 @@ impl Inference for Blocking {
         let inferred = self.cancelled.run_until_cancelled(async {
             let storage = self.inference.storage.clone();
             let Some(lookup) = column_lookup(options) else {
+                // A table or a view may have no files yet, although it has rows.
+                if let Some(timeline) = storage.extension::<Arc<Opener>>() {
+                    table_paths::flush(timeline, vec![options]).await?;
+                }
                 return infer(&storage, options).await;
             };
             // The pauses between retries need a clock that runs.

@@ -20,6 +20,7 @@
 //! - `users`: users, their passwords, tokens and roles
 //! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
+//! - `table_paths`: flushes the tables and views that are read by their paths
 //! - `statements`: lists and cancels planning and batch queries
 //! - `limits`: how many statements may run, in all and for each user
 //! - `job_names`: the names and ids of jobs
@@ -56,6 +57,7 @@ mod small_views;
 pub mod sql_state;
 mod statements;
 mod subscription;
+mod table_paths;
 #[cfg(test)]
 mod testing;
 mod upgrade;

@@ -204,7 +204,7 @@ impl ScriptPlanner {
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
             members: Arc::clone(&node.members),
-            storage: node.connectors.storage.clone(),
+            storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
             writer: node.writer.clone(),
             timeline: Arc::clone(timeline),
             planner,

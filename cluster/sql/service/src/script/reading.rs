@@ -9,8 +9,8 @@ use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::batch_query::{map_tables, tables_of};
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::MONITOR_INTERVAL;
 use rainstorm_engine::connector::filesystem::managed::{Snapshot, StatementRows};
-use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_engine::connector::http::LogEnds;
 use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
@@ -25,6 +25,7 @@ use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
 use crate::session::floors::Floor;
 use crate::sql_state::LOCK_NOT_AVAILABLE;
+use crate::table_paths;
 
 /// How often a statement looks whether a view that is being rebuilt has its new rows.
 const REBUILD_INTERVAL: Duration = Duration::from_millis(20);
@@ -142,22 +143,8 @@ impl Scripts {
 
     /// Writes the recent changes of the relations that these scans read by their paths.
     async fn flush_paths(&self, scans: &[SourceSpec]) -> Result<()> {
-        let reads = |scan: &SourceSpec, url: &str| {
-            overlap(&scan.options, &[("path".to_owned(), url.to_owned())].into())
-        };
-        let is_near = |scan: &&SourceSpec| {
-            let path = scan.options.get("path").map_or("", String::as_str);
-            path.starts_with(DIRECTORY)
-                || path.starts_with("sdfs:")
-                    && (path.contains(['*', '?', '[', '{']) || reads(scan, DIRECTORY))
-        };
-        let scans: Vec<_> = scans.iter().filter(is_near).collect();
-        if !scans.is_empty()
-            && let Some(timeline) = self.runner.timeline().timeline().await?
-        {
-            Box::pin(timeline.flush_where(|url| scans.iter().any(|scan| reads(scan, url)))).await?;
-        }
-        Ok(())
+        let tables = scans.iter().map(|scan| &scan.options).collect();
+        table_paths::flush(self.runner.timeline(), tables).await
     }
 }
 
