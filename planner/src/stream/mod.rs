@@ -56,6 +56,8 @@ pub(crate) use temporal::{TemporalJoin, VersionChoice, is_temporal_sort};
 pub(crate) use time_filter::TimeFilter;
 pub(crate) use top_n::{TopN, rank_bound};
 
+use crate::catalog::CatalogTable;
+
 /// A plan node with its properties and those of its inputs.
 #[derive(Debug)]
 pub(crate) struct Derived<'a> {
@@ -117,13 +119,20 @@ pub(crate) fn times_of(plan: &LogicalPlan) -> Result<Vec<Option<TimeColumn>>> {
     Ok(derived.properties.times)
 }
 
-/// Returns whether a bound plan emits retractions, or would if its input were unbounded.
+/// Returns whether a bound plan emits retractions, or would if its input were unbounded. The rows of
+/// a managed relation with a key would then be replaced.
 ///
 /// # Errors
 /// As [`derive`].
 pub(crate) fn is_updated(plan: &LogicalPlan) -> Result<bool> {
     let derived = derive_by(plan, &|plan, inputs| {
-        Ok(Properties { bounded: false, ..rules::properties(plan, inputs, Results::Changes)? })
+        let mut known = rules::properties(plan, inputs, Results::Changes)?;
+        if let LogicalPlan::TableScan(scan) = plan
+            && CatalogTable::definition_of(&scan.source).is_some_and(|it| it.has_keyed_rows())
+        {
+            known.changes = ChangelogMode::Retract;
+        }
+        Ok(Properties { bounded: false, ..known })
     })?;
     Ok(derived.properties.changes == ChangelogMode::Retract)
 }

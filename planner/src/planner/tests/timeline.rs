@@ -118,6 +118,8 @@ fn a_scan_reads_rows_unless_it_needs_files() {
         ),
         ("SELECT id FROM keyed /*+ OPTIONS('scan.parallelism' = '1') */", vec![rows]),
         ("SELECT n FROM posted /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */", vec![rows]),
+        ("SELECT COUNT(*) FROM keyed GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)", vec![rows]),
+        ("SELECT id FROM SESSION(keyed, DESCRIPTOR(ts), INTERVAL '1' HOUR)", vec![rows]),
         ("SELECT file FROM named", vec![files]),
         ("SELECT LAST_VALUE(v) FROM keyed", vec![files]),
         ("INSERT INTO nowhere SELECT id FROM keyed", vec![files]),
