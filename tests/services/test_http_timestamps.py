@@ -12,7 +12,7 @@ VIEW = "CREATE MATERIALIZED VIEW {} FRESHNESS = INTERVAL '1' HOUR AS {};"
 
 
 def test_a_read_sees_the_write_whose_timestamp_it_names(rainstorm):
-    rainstorm.start_cluster(masters=2)
+    rainstorm.start_cluster(masters=3)
     api, other = Api.of(rainstorm), Api.of(rainstorm, "m2")
     api.sql(
         "CREATE TABLE p (n BIGINT) WITH ('connector' = 'http'); CREATE TABLE t (n BIGINT);"
