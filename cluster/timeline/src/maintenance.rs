@@ -257,7 +257,8 @@ impl Timeline {
         let files = handle.files.lock().await;
         if self.rebase(&handle.url).await?.is_some() {
             drop(files);
-            self.absorb(&Alone::lock(handle).await).await?;
+            // The retraction of a row that has expired must not cancel a later insertion.
+            self.store_alone(&Alone::lock(handle).await).await?;
         }
         Ok(())
     }
