@@ -2,6 +2,7 @@
 
 mod failures;
 mod first_update;
+mod foreign_commits;
 mod purge;
 mod queries;
 mod statements;
