@@ -9,7 +9,8 @@ const STRICT: &str = "SET 'read.on-timeout' = 'error'; SET 'read.wait-timeout' =
 #[tokio::test]
 async fn a_view_follows_the_files_with_a_column_that_no_statement_has_written() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
-    let table = "CREATE TABLE t (k INT, p STRING) PARTITIONED BY (p);
+    let table =
+        "CREATE TABLE t (k INT, p STRING, PRIMARY KEY (k, p) NOT ENFORCED) PARTITIONED BY (p);
         INSERT INTO t VALUES (1, 'a'), (2, 'b')";
     cluster.sql(table).await;
     cluster.sql("ALTER TABLE t ADD n INT").await;
