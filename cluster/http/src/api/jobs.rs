@@ -21,7 +21,7 @@ use rainstorm_sql_service::service::rows::Output;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::request::{JsonBody, Name, set_min_timestamp};
+use super::request::{JsonBody, MinTimestamp, Name};
 use super::{Api, Json, TIMEOUT, unless_empty};
 use crate::error::{ApiError, Code, Result};
 use crate::login::Principal;
@@ -44,7 +44,8 @@ pub(super) struct Submission {
     fresh: bool,
     #[serde(default)]
     from: String,
-    min_timestamp: Option<u64>,
+    #[serde(default)]
+    min_timestamp: MinTimestamp,
 }
 
 pub(super) async fn submit(
@@ -54,7 +55,7 @@ pub(super) async fn submit(
 ) -> Result<(StatusCode, Json)> {
     let Submission { name, sql, variables, mut settings, restore, fresh, from, min_timestamp } =
         submission;
-    set_min_timestamp(&mut settings, min_timestamp);
+    min_timestamp.add_to(&mut settings);
     principal.require(Role::Writer)?;
     if name.is_empty() {
         return Err(ApiError::invalid("the job needs a name"));

@@ -10,6 +10,7 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -156,11 +157,31 @@ pub(super) fn media_type(headers: &HeaderMap) -> String {
     value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-/// Adds the field `min_timestamp` to the settings of a request. If both are given, the later one counts.
-pub(super) fn set_min_timestamp(settings: &mut BTreeMap<String, String>, timestamp: Option<u64>) {
-    let Some(timestamp) = timestamp.filter(|timestamp| *timestamp > 0) else { return };
-    let value = settings.entry("read.min-timestamp".to_owned()).or_insert_with(|| "0".to_owned());
-    if value.parse::<u64>().is_ok_and(|given| given < timestamp) {
-        *value = timestamp.to_string();
+/// The field `min_timestamp`. JSON may write a whole number with a point or an exponent.
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(try_from = "f64")]
+pub(super) struct MinTimestamp(u64);
+
+impl TryFrom<f64> for MinTimestamp {
+    type Error = &'static str;
+
+    fn try_from(number: f64) -> Result<Self, Self::Error> {
+        /// Whole numbers below this are exact.
+        const LIMIT: f64 = 9_007_199_254_740_992.0;
+        if (0.0..LIMIT).contains(&number) && number.fract() == 0.0 {
+            return Ok(Self(number as u64));
+        }
+        Err("min_timestamp must be the timestamp of an earlier reply")
+    }
+}
+
+impl MinTimestamp {
+    /// Adds it to the settings of a request. If they have a later timestamp, that counts.
+    pub(super) fn add_to(self, settings: &mut BTreeMap<String, String>) {
+        const KEY: &str = "read.min-timestamp";
+        let given = settings.get(KEY).map_or(Ok(0), |value| value.parse::<u64>());
+        if given.is_ok_and(|given| given < self.0) {
+            settings.insert(KEY.to_owned(), self.0.to_string());
+        }
     }
 }

@@ -24,7 +24,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::encode::{ArrowStream, csv, json_columns, json_rows};
 use super::parameters::values_of;
-use super::request::{Buffer, JsonBody, Query, set_min_timestamp};
+use super::request::{Buffer, JsonBody, MinTimestamp, Query};
 use super::{Api, TIMEOUT};
 use crate::error::{ApiError, Code, Result};
 use crate::login::Principal;
@@ -55,7 +55,8 @@ pub(super) struct Statements {
     settings: BTreeMap<String, String>,
     #[serde(default)]
     strings: bool,
-    min_timestamp: Option<u64>,
+    #[serde(default)]
+    min_timestamp: MinTimestamp,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -93,7 +94,7 @@ impl Running {
     async fn start(session: Session, request: Statements) -> Result<Self> {
         let Statements { sql, parameters, mut settings, strings: as_strings, min_timestamp } =
             request;
-        set_min_timestamp(&mut settings, min_timestamp);
+        min_timestamp.add_to(&mut settings);
         let (statements, values) = (split(&sql)?, values_of(&parameters)?);
         let expected = statements.iter().map(StatementText::parameter_count).max().unwrap_or(0);
         if values.len() != expected {
