@@ -60,6 +60,8 @@ pub struct Settings {
     values: BTreeMap<&'static str, String>,
     /// Overrides `parallelism.default`.
     fixed_parallelism: Option<usize>,
+    /// Whether `parallelism.default` is the number of slots, and not the user's choice.
+    is_parallelism_implied: bool,
     /// Older than the current version only for a restored job.
     semantics_version: SemanticsVersion,
     /// Whether the session plans the job of a materialized view.
@@ -127,6 +129,7 @@ impl Settings {
             return Err(InvalidSetting { message, help: key.kind.help(value) });
         }
         self.values.insert(key.name, value.to_owned());
+        self.is_parallelism_implied &= key.name != PARALLELISM;
         Ok(SetOutcome::Holds(format!("{} set to {value}", key.name)))
     }
 
@@ -182,6 +185,13 @@ impl Settings {
     #[must_use]
     pub fn parallelism(&self) -> Option<usize> {
         self.fixed_parallelism.or_else(|| self.value(PARALLELISM).parse().ok())
+    }
+
+    /// Sets whether the present `parallelism.default` is the cluster's number of slots. A view on the
+    /// timeline does not keep that value.
+    #[doc(hidden)]
+    pub fn imply_parallelism(&mut self, is_implied: bool) {
+        self.is_parallelism_implied = is_implied;
     }
 
     /// Forces the parallelism of jobs, overriding any SET in a script.

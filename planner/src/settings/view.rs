@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::keys::{
-    CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, RUNTIME_MODE, STATEMENT_TIMEOUT, TIME_PREDICATES,
+    CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, STATEMENT_TIMEOUT,
+    TIME_PREDICATES,
 };
 use super::timeline::READ_KEYS;
 use super::{InvalidSetting, Settings, TimelineUse};
@@ -38,8 +39,10 @@ impl Settings {
     pub(crate) fn for_view(&self, checkpoint_interval_ms: u64) -> BTreeMap<String, String> {
         let (storage, interval) =
             (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
+        let follows_slots = self.is_parallelism_implied && self.timeline != TimelineUse::None;
         let is_kept = |key: &str| {
             ![NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
+                && !(follows_slots && key == PARALLELISM)
                 && !READ_KEYS.contains(&key)
                 && !storage.contains_key(key)
         };

@@ -49,7 +49,8 @@ async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
     assert_eq!(cluster.sql("SHOW TABLES").await, ["t,table,filesystem"]);
     let left =
         cluster.run(["fs", "ls", "-r", "/"]).await.stdout + &cluster.run(["jobs"]).await.stdout;
-    assert!(left.contains("/tables/t-") && !left.contains("view-"), "{left}");
+    assert!(!left.contains("view-"), "{left}");
+    assert_eq!(cluster.sql("SELECT * FROM t").await, ["1", "2"]);
 }
 
 #[tokio::test]

@@ -345,6 +345,7 @@ impl ScriptPlanner {
             let set = session.settings.set(PARALLELISM, &slots.to_string());
             set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
         }
+        session.settings.imply_parallelism(!given);
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
         let user = User::of(&script.variables);
@@ -355,6 +356,7 @@ impl ScriptPlanner {
         // An earlier version belongs to the restored job, not to the session.
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
         session.settings.use_timeline(TimelineUse::None);
+        session.settings.imply_parallelism(false);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
         let zones = steps.iter().map(|timed| timed.semantics.zone).collect();
