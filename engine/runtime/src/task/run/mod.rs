@@ -466,5 +466,3 @@ async fn sleep_until(clock: &ClockRef, deadline: Option<Instant>) {
 mod testing;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod view_tests;

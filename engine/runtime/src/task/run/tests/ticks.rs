@@ -16,8 +16,8 @@ use rainstorm_core::graph::{
 };
 use rainstorm_core::time::{Clock as _, ClockRef, SimulatedClock};
 
-use super::testing::{Job, columns, settle, table, view};
 use crate::operator::testing::{call, schema};
+use crate::task::run::testing::{Job, columns, settle, table, view};
 
 fn column(name: &str, index: usize) -> PhysicalExprRef {
     Arc::new(Column::new(name, index))

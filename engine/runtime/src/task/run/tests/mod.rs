@@ -1,5 +1,7 @@
 //! Tests of the event loop of a task, on a simulated clock.
 
+mod ticks;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
