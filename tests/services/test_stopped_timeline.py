@@ -10,7 +10,7 @@ from api import Api, json_lines, result
 from host import HERE, wait_until
 from stopped_timeline import EXACT
 
-STRICT = """SET 'read.on-timeout' = 'error'; SET 'read.wait-timeout' = '60 s';
+STRICT = """SET 'read.on-timeout' = 'error'; SET 'read.wait-timeout' = '30 s';
     SET 'read.consistency' = 'strict';"""
 MOVED = "has moved to the timeline"
 
