@@ -65,7 +65,9 @@ CREATE MATERIALIZED VIEW owners AS SELECT owner, SUM(balance) AS balance FROM ac
 CREATE MATERIALIZED VIEW counted AS SELECT note, COUNT(*) AS n FROM notes GROUP BY note;
 INSERT INTO notes VALUES ('x'), ('x'), ('y');
 DELETE FROM notes WHERE note = 'y';
-INSERT INTO accounts SELECT value, 'ada', 1 FROM generate_series(1, 30000) AS numbers (value);
+CREATE TEMPORARY TABLE numbers (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence',
+  'fields.n.start' = '1', 'fields.n.end' = '30000', 'rows-per-second' = '1000000');
+INSERT INTO accounts SELECT n, 'ada', 1 FROM numbers;
 FLUSH;
 UPDATE accounts SET owner = 'bo' WHERE id <= 10;
 """

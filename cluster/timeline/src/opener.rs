@@ -5,15 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use object_store::ObjectStore;
 use rainstorm_engine::Result;
-use rainstorm_engine::connector::timeline::{Definition, ManagedSink};
-use rainstorm_engine::connector::{self, ConnectorContext, SinkRef};
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
+use rainstorm_engine::connector::ConnectorContext;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::log::{Log, superseded};
-use crate::sink::{Table, TimelineSink};
 use crate::timeline::{FileFollowers, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
@@ -105,22 +102,6 @@ impl Opener {
     /// Returns the timeline if it has been opened.
     pub fn if_open(&self) -> Option<Arc<Timeline>> {
         self.timeline.get().cloned()
-    }
-
-    /// Creates the sink with which the leader commits to a table or maintains it.
-    ///
-    /// # Errors
-    /// As [`connector::sink`].
-    pub fn sink(self: &Arc<Self>, spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
-        let sink = connector::sink(spec, context)?;
-        let SinkTarget::Connector { options, .. } = &spec.target else { return Ok(sink) };
-        // The schema of a view's sink is not that of its files.
-        if ManagedSink::of(options)?.is_some() {
-            return Ok(sink);
-        }
-        let Some(definition) = Definition::of_sink(spec) else { return Ok(sink) };
-        let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
-        Ok(Arc::new(TimelineSink::new(sink, table)))
     }
 
     /// Has the changes of a relation written to its files at once, for as long as the result is kept.

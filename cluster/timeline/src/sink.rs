@@ -8,14 +8,33 @@ use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::maintenance::{
     BackgroundMaintenance, Maintenance, Outcome, RetainedCheckpoints,
 };
-use rainstorm_engine::connector::timeline::Definition;
+use rainstorm_engine::connector::timeline::{Definition, ManagedSink};
 use rainstorm_engine::connector::{
-    CommitId, Committable, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
+    self, CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
 };
+use rainstorm_engine::graph::{SinkSpec, SinkTarget};
 use rainstorm_engine::{Epoch, Error, Generation, JobId, Result};
 
 use crate::files::Alone;
 use crate::opener::Opener;
+
+impl Opener {
+    /// Creates the sink with which the leader commits to a table or maintains it.
+    ///
+    /// # Errors
+    /// As [`connector::sink`].
+    pub fn sink(self: &Arc<Self>, spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
+        let sink = connector::sink(spec, context)?;
+        let SinkTarget::Connector { options, .. } = &spec.target else { return Ok(sink) };
+        // The schema of a view's sink is not that of its files.
+        if ManagedSink::of(options)?.is_some() {
+            return Ok(sink);
+        }
+        let Some(definition) = Definition::of_sink(spec) else { return Ok(sink) };
+        let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
+        Ok(Arc::new(TimelineSink::new(sink, table)))
+    }
+}
 
 /// A table that a sink writes.
 #[derive(Debug, Clone)]

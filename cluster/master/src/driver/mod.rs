@@ -140,9 +140,9 @@ pub struct JobRunner {
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        let cluster = node.clone();
+        let (cluster, elected) = (node.clone(), node.clock.now());
         let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch(), move || {
-            cluster.is_upgraded()
+            cluster.is_upgraded(elected)
         });
         Self { connectors: node.connectors.clone(), node, workers, jobs, timeline }
     }

@@ -339,13 +339,8 @@ impl ScriptPlanner {
             let _ = session.settings.set(key, value);
         }
         let settings = changed(&session);
-        let given = session.settings.parallelism().is_some();
         let slots = self.workers.total_slots().max(1);
-        if !given {
-            let set = session.settings.set(PARALLELISM, &slots.to_string());
-            set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
-        }
-        session.settings.imply_parallelism(!given);
+        let is_implied = default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
         let user = User::of(&script.variables);
@@ -365,7 +360,7 @@ impl ScriptPlanner {
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
         reset_restored(&mut session, saved.iter().filter(|(key, _)| !own.contains_key(*key)));
-        let by_slots = !given && session.settings.parallelism() == Some(slots);
+        let by_slots = is_implied && session.settings.parallelism() == Some(slots);
         if by_slots {
             // The number of slots is this script's default, not the session's choice.
             let _ = session.settings.reset(PARALLELISM);
@@ -397,6 +392,17 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
+fn default_parallelism(session: &mut Session, slots: usize) -> Result<bool, Failure> {
+    let is_implied = session.settings.parallelism().is_none();
+    if is_implied {
+        let set = session.settings.set(PARALLELISM, &slots.to_string());
+        set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
+    }
+    session.settings.imply_parallelism(is_implied);
+    Ok(is_implied)
 }
 
 /// Changes the job of a view that release 0.2 has built, if that has moved to the timeline.

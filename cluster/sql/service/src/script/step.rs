@@ -109,16 +109,8 @@ impl ScriptRun {
             Step::User(it) => {
                 self.scripts.planner.users.execute(it, self.user.as_ref(), events).await
             }
-            Step::ShowMembers => {
-                let rows = table_of_members(&self.scripts.admin.members())
-                    .map_err(|error| Error::compute("list members", error))?;
-                show(events, rows.schema(), vec![rows]).await
-            }
-            Step::AnalyzeJob { name } => {
-                let unknown = || Error::Invalid(format!("there is no job {name}"));
-                let job = self.scripts.jobs.find_by_name(&name).ok_or_else(unknown)?;
-                analyze::job(&job, events).await
-            }
+            Step::ShowMembers => self.show_members(events).await,
+            Step::AnalyzeJob { name } => self.analyze_job(&name, events).await,
             Step::Batch { query, memory_budget_bytes, analyzed } => {
                 self.query(query, (memory_budget_bytes, analyzed), timeout, zone, events)
                     .boxed()
@@ -135,6 +127,18 @@ impl ScriptRun {
                 self.scripts.statements.with_timeout(timeout, job).await
             }
         }
+    }
+
+    async fn show_members(&self, events: &Events) -> Result<(), Stop> {
+        let rows = table_of_members(&self.scripts.admin.members())
+            .map_err(|error| Error::compute("list members", error))?;
+        show(events, rows.schema(), vec![rows]).await
+    }
+
+    async fn analyze_job(&self, name: &str, events: &Events) -> Result<(), Stop> {
+        let unknown = || Error::Invalid(format!("there is no job {name}"));
+        let job = self.scripts.jobs.find_by_name(name).ok_or_else(unknown)?;
+        analyze::job(&job, events).await
     }
 
     async fn query(
