@@ -13,7 +13,7 @@ use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_engine::graph::{JobGraph, SourceSpec};
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::catalog::{Change, Namespace};
+use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::script::{Step, ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 
@@ -171,6 +171,14 @@ fn follows(graph: &JobGraph, table: &Definition) -> bool {
     })
 }
 
+/// Returns whether a view or one of its inputs is suspended.
+fn is_suspended(view: &str, catalog: &Catalog) -> bool {
+    let record = catalog.exact_table(view).and_then(|view| view.materialization());
+    record.is_some_and(|record| {
+        record.is_suspended || record.followed.iter().any(|input| is_suspended(input, catalog))
+    })
+}
+
 impl ScriptRun {
     /// Waits until readers see the build that an UPDATE or DELETE has made necessary. That statement
     /// has been committed, so a build that cannot finish is only a warning.
@@ -182,12 +190,13 @@ impl ScriptRun {
             let snapshot = scripts.planner.catalog.snapshot().await?;
             let record =
                 snapshot.catalog.exact_table(&step.name).and_then(|it| it.materialization());
-            let pending = record.filter(|it| it.id == step.id && it.served < Some(build));
-            let Some(record) = pending else { return Ok(()) };
+            if !record.is_some_and(|it| it.id == step.id && it.served < Some(build)) {
+                return Ok(());
+            }
             if !scripts.is_out_of_service(&step.name, &snapshot.catalog, self.reader().floor.get())
             {
                 deadline = clock.instant() + RECOVERY_TIMEOUT;
-            } else if record.is_suspended || clock.instant() >= deadline {
+            } else if clock.instant() >= deadline || is_suspended(&step.name, &snapshot.catalog) {
                 let warning = format!(
                     "materialized view '{}' keeps its old rows until it is rebuilt, because it or one \
                      of its inputs is not running",
