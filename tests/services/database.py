@@ -20,7 +20,7 @@ Rows = list[tuple[Any, ...]]
 # A statement must never read views that disagree. The wait is long enough for a loaded machine.
 EXACT = "SET 'read.on-timeout' = 'error'; SET 'read.wait-timeout' = '1 min'"
 # The classes of SQLSTATE that the loss of a node can cause.
-FAULT_CLASSES = ("08", "40", "53", "55", "57", "58")
+FAULT_CLASSES = ("08", "57", "58")
 
 
 class Database:

@@ -29,6 +29,8 @@ SLACK = {"master MiB": 16, "worker MiB": 16, "files": 50, "file MiB": 16, "cores
 SCHEMA = """
 CREATE TABLE accounts (id INT PRIMARY KEY, branch INT, balance BIGINT);
 CREATE TABLE events (id BIGINT, account INT, amount BIGINT);
+-- The first DELETE would rebuild the views, and end the subscription.
+DELETE FROM events;
 CREATE MATERIALIZED VIEW spent FRESHNESS = INTERVAL '0.1' SECOND AS
 SELECT account, SUM(amount) AS amount FROM events GROUP BY account;
 CREATE MATERIALIZED VIEW branches AS

@@ -91,7 +91,7 @@ impl Simulation {
         if !gives_up {
             self.leader.locked_files.insert(index);
         }
-        self.soon(move |simulation| {
+        let store = move |simulation: &mut Self| {
             simulation.directories[index].store(&snapshot);
             if simulation.leader.term != term {
                 simulation.note("a former leader flushes");
@@ -99,7 +99,9 @@ impl Simulation {
                 simulation.rebase(index);
                 simulation.leader.locked_files.remove(&index);
             }
-        });
+        };
+        let longest_ms = if self.fault(0.5) { 100 } else { 2 };
+        self.within(longest_ms, store);
     }
 
     fn rebase(&mut self, index: usize) {

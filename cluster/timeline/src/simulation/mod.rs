@@ -191,8 +191,12 @@ impl Simulation {
 
     /// Runs an event after a millisecond or two, or much later during the faults.
     fn soon(&mut self, event: impl FnOnce(&mut Self) + 'static) {
-        let longest = if self.fault(0.03) { 150 } else { 2 };
-        let at = self.now_ms + self.random.random_range(1..=longest);
+        let longest_ms = if self.fault(0.03) { 150 } else { 2 };
+        self.within(longest_ms, event);
+    }
+
+    fn within(&mut self, longest_ms: u64, event: impl FnOnce(&mut Self) + 'static) {
+        let at = self.now_ms + self.random.random_range(1..=longest_ms);
         self.last_event += 1;
         self.events.insert((at, self.last_event), Box::new(event));
     }

@@ -10,7 +10,7 @@ use super::{Phase, Simulation};
 const TICK_MS: u64 = 100;
 
 impl Simulation {
-    /// Makes one view of every other graph infinitely slow.
+    /// Makes one view infinitely slow, in most runs.
     pub(super) fn stall_a_view(&mut self) {
         let view = self.random.random_range(0..self.jobs.len());
         self.jobs[view].is_stalled = self.random.random_bool(0.7);
