@@ -52,7 +52,7 @@ impl Context {
         let mut awaited = Vec::new();
         if let Some(records) = &self.records {
             awaited.extend(records.lead().borrow().voters.iter().map(ToString::to_string));
-            if self.clock.now() < since + REJOIN_WAIT {
+            if self.clock.instant() < since + REJOIN_WAIT {
                 let topology = records.chunks().topology();
                 let nodes = topology.layout.nodes.iter();
                 let active = nodes.filter(|(_, node)| node.state == State::Active);

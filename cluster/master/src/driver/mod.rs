@@ -140,7 +140,7 @@ pub struct JobRunner {
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        let (cluster, elected) = (node.clone(), node.clock.now());
+        let (cluster, elected) = (node.clone(), node.clock.instant());
         let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch(), move || {
             cluster.is_upgraded(elected)
         });
