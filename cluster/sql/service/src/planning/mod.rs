@@ -338,8 +338,7 @@ impl ScriptPlanner {
             // A setting that this release no longer knows is ignored.
             let _ = session.settings.set(key, value);
         }
-        let settings = changed(&session);
-        let slots = self.workers.total_slots().max(1);
+        let (settings, slots) = (changed(&session), self.workers.total_slots().max(1));
         let is_implied = default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
