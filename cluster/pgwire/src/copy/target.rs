@@ -122,13 +122,14 @@ fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
     let nullable = values("null", &DataType::Boolean)?;
     // DESCRIBE leaves out a column that is empty.
     let extras = values("extras", &DataType::Utf8).ok();
-    let extras = extras.as_ref().map(|extras| extras.as_string::<i32>());
     let column = |row| Column {
         name: names.as_string::<i32>().value(row).to_owned(),
         declared: types.as_string::<i32>().value(row).to_owned(),
         data_type: DataType::Null,
         is_nullable: nullable.as_boolean().value(row),
-        has_default: extras.is_some_and(|it| it.value(row).starts_with("DEFAULT ")),
+        has_default: extras
+            .iter()
+            .any(|it| it.as_string::<i32>().value(row).starts_with("DEFAULT ")),
     };
     Ok((0..rows.num_rows()).map(column).collect())
 }
