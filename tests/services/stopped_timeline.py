@@ -92,7 +92,7 @@ def make(rainstorm: Rainstorm) -> None:
     if " 0.2." not in rainstorm.run("--version"):
         api.sql(ACCOUNTS)
     # The views have not read these rows yet.
-    result(api.post("posted", json_lines([100])))
+    result(api.post("posted", json_lines(range(100, 101))))
     api.sql("""INSERT INTO orders VALUES ('c', 3, '2026-01-01 10:00:30');
         INSERT INTO prices VALUES ('a', 5)""")
 

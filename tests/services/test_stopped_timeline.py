@@ -56,7 +56,7 @@ def check_continues(rainstorm):
 
 @pytest.mark.parametrize("kills", [0, 3])
 def test_views_of_0_2_0_move_to_the_timeline_with_their_state(rainstorm, kills):
-    rainstorm.environment["RUST_LOG"] = "info"
+    rainstorm.environment["RAINSTORM_LOG"] = "info"
     unpack(rainstorm, "6becdf2b")
     for _ in range(kills):
         moved = rainstorm.log("m1").count(MOVED)
