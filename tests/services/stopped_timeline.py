@@ -61,7 +61,8 @@ ACCOUNTS = """
 CREATE TABLE accounts (id INT PRIMARY KEY, owner STRING DEFAULT 'nobody', balance INT);
 CREATE INDEX by_owner ON accounts (owner);
 CREATE TABLE notes (note STRING);
-CREATE MATERIALIZED VIEW owners AS SELECT owner, SUM(balance) AS balance FROM accounts GROUP BY owner;
+CREATE MATERIALIZED VIEW owners AS
+  SELECT owner, SUM(balance) AS balance FROM accounts GROUP BY owner;
 CREATE MATERIALIZED VIEW counted AS SELECT note, COUNT(*) AS n FROM notes GROUP BY note;
 INSERT INTO notes VALUES ('x'), ('x'), ('y');
 DELETE FROM notes WHERE note = 'y';
