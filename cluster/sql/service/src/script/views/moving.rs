@@ -33,6 +33,7 @@ impl StoredBuild<'_> {
         let (Scripts { node, planner, views, .. }, name) = (&**self.scripts, &self.build.name);
         let record = node.job_records().read(name).await?;
         let definitions = planner.catalog.parse(record.definitions().catalog.clone()).await?;
+        planner.catalog.upgrade().await?;
         // A move holds the files of its inputs, to which another one may have to commit.
         let _alone = views.moving.lock().await;
         let store = self.scripts.checkpoints_of(name);
