@@ -75,3 +75,23 @@ def test_a_new_leader_has_the_rows_and_keys_that_were_only_in_the_timeline(rains
     wait_until("the rows expire", lambda: api.sql(f"SELECT * FROM brief {STORED}") == [])
     changes = "SELECT path FROM rainstorm.files WHERE path LIKE '/catalog/_http/%/_changes/%'"
     wait_until("the file of the change is deleted", lambda: api.sql(changes) == [])
+
+
+def test_a_table_that_the_catalog_lacks_keeps_its_rows(rainstorm):
+    def restart_with_catalog(file):
+        rainstorm.run("fs", "put", "--force", file, "/catalog/default")
+        rainstorm.kill_node("m1")
+        rainstorm.start_node("m1")
+        return Api.of(rainstorm)
+
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("CREATE TABLE p (n BIGINT) WITH ('connector' = 'http')")
+    result(api.post("p", json_lines(range(3))))
+    rainstorm.run("fs", "get", "/catalog/default", "whole")
+    (rainstorm.directory / "empty").write_text("")
+
+    api = restart_with_catalog("empty")
+    api.sql("CREATE TABLE other (n BIGINT) WITH ('connector' = 'http'); DROP TABLE other")
+    api = restart_with_catalog("whole")
+    assert api.sql(f"SELECT n FROM p {STORED} ORDER BY n") == [[0], [1], [2]]

@@ -210,7 +210,7 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
 }
 
 #[tokio::test]
-async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
+async fn only_a_drop_deletes_the_rows_of_a_view() {
     let data = Data::new();
     data.sql(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2);
@@ -233,8 +233,8 @@ async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
     sql(&address, "CREATE MATERIALIZED VIEW w AS SELECT 1 AS n").await;
     sql(&address, "DROP MATERIALIZED VIEW w").await;
     let kept = "SELECT COUNT(*) AS n FROM rainstorm.logs WHERE message LIKE '%its rows are kept'";
-    let are_reported = async || (sql(&address, kept).await == "n\n3\n").then_some(());
-    eventually("the views and the log are reported", are_reported).await;
+    let are_reported = async || (sql(&address, kept).await == "n\n2\n").then_some(());
+    eventually("the views are reported", are_reported).await;
     interrupt(&master).await;
     master.wait().await.unwrap();
 
