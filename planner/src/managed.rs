@@ -7,6 +7,7 @@ use rainstorm_core::connector::timeline::{
     DIRECTORY, Definition, Following, ManagedScan, Reads, is_managed_directory,
 };
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_core::format::message::MessageFormat;
 use rainstorm_core::format::message_format;
 use rainstorm_core::graph::ScanRequest;
 
@@ -59,7 +60,7 @@ impl TableDefinition {
         let has_changes = if self.options.contains_key(CHANGELOG_COLUMN) {
             !self.has_upserts()
         } else {
-            format.is_some_and(|format| format.has_changes())
+            format.is_some_and(MessageFormat::has_changes)
                 || (parts[0] != self.name && declares_kind())
         };
         !is_view && !has_changes

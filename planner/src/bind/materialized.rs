@@ -27,12 +27,11 @@ impl Binder<'_> {
         if stored.columns.len() == view.columns.len() {
             return Ok(source);
         }
-        let plan = match source.get_logical_plan().map(Cow::into_owned) {
-            Some(plan) => plan,
-            None => {
-                let name = TableReference::bare(view.name.as_str());
-                LogicalPlanBuilder::scan(name, source, None)?.build()?
-            }
+        let plan = if let Some(plan) = source.get_logical_plan().map(Cow::into_owned) {
+            plan
+        } else {
+            let name = TableReference::bare(view.name.as_str());
+            LogicalPlanBuilder::scan(name, source, None)?.build()?
         };
         let columns = view.columns.iter().map(|column| physical(&column.name));
         let plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;

@@ -41,10 +41,10 @@ impl Settings {
             (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
         let follows_slots = self.is_parallelism_implied && self.timeline != TimelineUse::None;
         let is_kept = |key: &str| {
-            ![NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
-                && !(follows_slots && key == PARALLELISM)
-                && !READ_KEYS.contains(&key)
-                && !storage.contains_key(key)
+            !([NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
+                || (follows_slots && key == PARALLELISM)
+                || READ_KEYS.contains(&key)
+                || storage.contains_key(key))
         };
         let own = [
             (CHECKPOINT_INTERVAL, &*interval),

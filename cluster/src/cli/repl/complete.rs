@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn keywords_and_names_are_completed_in_the_case_of_the_word() {
-        assert_eq!(check("fl|"), "flight Fleet flights floor( float");
+        assert_eq!(check("fl|"), "flight Fleet flights floor( float flush");
         assert_eq!(check("SEL|"), "SELECT");
         assert_eq!(check("sel|"), "select");
         assert_eq!(check("SELECT FIRS|"), "FIRST_VALUE(");

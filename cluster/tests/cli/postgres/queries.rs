@@ -40,7 +40,7 @@ async fn an_error_has_a_state_and_the_position_of_its_character() {
         ("SELECT 1; SELEC 2", "42601", "SELEC 2"),
         ("SELECT 1; SELECT 'open", "42601", "'open"),
         ("DECLARE c CURSOR FOR SELECT nope", "42703", "nope"),
-        ("UPDATE t SET a = 1", "0A000", "UPDATE t SET a = 1"),
+        ("CALL p()", "0A000", "CALL p()"),
     ] {
         assert_eq!(raw.state(sql).await, state, "{sql}");
         let position: usize = raw.error[&'P'].parse().unwrap();

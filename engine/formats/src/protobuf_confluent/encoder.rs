@@ -28,7 +28,7 @@ enum Definition {
     /// In the latest schema of the subject.
     Latest,
     /// In a file that the options name.
-    File(DescriptorSource),
+    File(Box<DescriptorSource>),
     /// In the schema that is declared, or derived from the columns.
     Compiled(MessageDescriptor),
 }
@@ -38,7 +38,7 @@ impl Definition {
         let options = &spec.options;
         if options.is_set(&DESCRIPTOR_FILE) {
             options.required(&CLASS_NAME, "a table with a descriptor file")?;
-            return Ok(Self::File(DescriptorSource::new(spec)?));
+            return Ok(Self::File(Box::new(DescriptorSource::new(spec)?)));
         }
         let message = if let Some((key, text)) = declared_schema(options) {
             let message = ProtobufSchema::of_text(text).and_then(|it| it.chosen(options));

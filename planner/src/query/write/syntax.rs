@@ -57,7 +57,9 @@ pub(super) fn add_transient(
     let own = table.columns.iter().filter(|column| column.metadata_key().is_none()).cloned();
     let carried = carried.iter().map(|field| undeclared(field.name(), field.data_type().clone()));
     let mut columns: Vec<_> = own.chain(carried).collect();
-    columns.iter_mut().for_each(|column| column.nullable = true);
+    for column in &mut columns {
+        column.nullable = true;
+    }
     let options = [("path", rows.url()), ("format", "parquet"), (DIALECT, table.dialect().name())];
     session.temporary.put_relation(Relation::Table(Arc::new(TableDefinition {
         name: rows.name().to_owned(),

@@ -56,19 +56,19 @@ impl Connector for Ticked {
     fn source(&self, spec: &SourceSpec, _context: &ConnectorContext) -> OptionResult<SourceRef> {
         let lines = spec.options["changes"].lines().filter_map(|line| line.split_once(':'));
         let changes = lines.map(|(at, row)| (at.trim().parse().unwrap(), row.to_owned())).collect();
-        Ok(connector::enumerated(Arc::new(Changes { changes, next: 0, until: None })))
+        Ok(connector::enumerated(Arc::new(Script { changes, next: 0, until: None })))
     }
 }
 
 #[derive(Debug, Clone)]
-struct Changes {
+struct Script {
     changes: Vec<(TimestampMs, String)>,
     next: usize,
     until: Option<TimestampMs>,
 }
 
 #[async_trait]
-impl SplitEnumerator for Changes {
+impl SplitEnumerator for Script {
     fn bounded(&self) -> bool {
         false
     }
@@ -87,7 +87,7 @@ impl SplitEnumerator for Changes {
 }
 
 #[async_trait]
-impl SourceReader for Changes {
+impl SourceReader for Script {
     fn add(&mut self, split: &Split) -> Result<()> {
         self.next = split.position.parse().unwrap();
         Ok(())
