@@ -74,6 +74,14 @@ impl TableDefinition {
         self.managed().is_some_and(|relation| relation.is_log || !self.has_metadata())
     }
 
+    /// Returns whether a temporal join can read the earlier rows of its keys. Only its files have
+    /// those: the timeline keeps net changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_versions(&self) -> bool {
+        self.has_upserts() && self.watermark.is_some()
+    }
+
     pub(crate) fn has_metadata(&self) -> bool {
         self.columns.iter().any(|column| column.metadata_key().is_some())
     }

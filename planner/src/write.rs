@@ -51,6 +51,8 @@ pub struct WritePlan {
     pub table: Arc<Definition>,
     /// Whether its key is enforced.
     pub is_enforced: bool,
+    /// Whether its files must get the rows of each statement, because a temporal join may read them.
+    pub has_versions: bool,
     /// Its NOT NULL columns, as indices.
     pub required: Vec<usize>,
     /// The rows of an INSERT, with the table's columns. If an INSERT has none, the next step is a

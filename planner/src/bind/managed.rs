@@ -54,7 +54,8 @@ impl Binder<'_> {
         if is_view {
             let following =
                 if table.is_mutable() { Following::Changes } else { Following::Insertions };
-            return (!table.has_metadata()).then_some(Reads::Ticks(following));
+            let needs_versions = table.has_versions() && self.versioned.contains(&table.name);
+            return (!table.has_metadata() && !needs_versions).then_some(Reads::Ticks(following));
         }
         // A lookup join may read the table again and again.
         let is_reloaded = hinted.implementation()?.answers_lookups(&hinted.options);

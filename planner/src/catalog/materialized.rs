@@ -135,8 +135,8 @@ impl Materialization {
     }
 
     /// Like [`job`](Self::job), for a build on the timeline. The job must be planned as that of a
-    /// view, with the timeline. `removals` is needed only for tables that are not
-    /// [ticked](TableDefinition::is_ticked).
+    /// view, with the timeline. `removals` is needed only for tables that it
+    /// [may poll](Self::may_poll).
     #[doc(hidden)]
     #[must_use]
     pub fn ticked_job(
@@ -169,6 +169,23 @@ impl Materialization {
         adapt_target(&mut target);
         used.put_relation(Relation::Table(Arc::new(target)));
         (used, insert)
+    }
+
+    /// Returns whether a build on the timeline may poll the files of a table that it follows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_poll(&self, table: &TableDefinition, catalog: &Catalog) -> bool {
+        let may_join_by_time = |sql: &str| {
+            let sql = sql.to_ascii_uppercase();
+            sql.contains("SYSTEM_TIME") || sql.contains("ASOF")
+        };
+        let mut views = catalog.relations().filter_map(|relation| match relation {
+            Relation::View(view) if self.relations.contains(&view.name) => Some(&view.query_sql),
+            _ => None,
+        });
+        !table.is_ticked()
+            || table.has_versions()
+                && (may_join_by_time(&self.select) || views.any(|sql| may_join_by_time(sql)))
     }
 
     /// Makes the followed tables of a catalog unbounded.

@@ -167,7 +167,8 @@ impl BoundWrite {
         table: &TableDefinition,
     ) -> Option<Self> {
         let mut bound = Self::new(context, WriteKind::Insert, table).ok()?;
-        if insert.overwrite || !insert.options.is_empty() {
+        // A job keeps all the rows of a key, and not only the last.
+        if insert.overwrite || !insert.options.is_empty() || table.has_versions() {
             return None;
         }
         let resolved = resolve_insert(context, insert).ok()?;
@@ -193,6 +194,7 @@ impl BoundWrite {
         let plan = WritePlan {
             kind,
             is_enforced: table.has_enforced_key(),
+            has_versions: table.has_versions(),
             required: required.map(|(index, _)| index).collect(),
             table: storage,
             source: None,

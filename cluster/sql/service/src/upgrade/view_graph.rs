@@ -23,9 +23,11 @@ pub(crate) fn put_on_timeline(
     build: &str,
 ) -> Result<()> {
     let has_ttl = graph.settings.state_ttl.is_some();
-    for stage in &mut graph.stages {
+    let scan_of = |stage: &Stage| ticked_scan(graph, stage.source.as_ref()?, definitions);
+    let marks: Vec<_> = graph.stages.iter().map(scan_of).collect();
+    for (stage, mark) in graph.stages.iter_mut().zip(marks) {
         if let Some(source) = &mut stage.source
-            && let Some(mark) = ticked_scan(source, definitions)
+            && let Some(mark) = mark
         {
             mark.add_to(&mut source.options);
         }
@@ -38,9 +40,18 @@ pub(crate) fn put_on_timeline(
     Ok(())
 }
 
-/// Returns the mark for a source that follows a managed relation.
-pub(crate) fn ticked_scan(source: &SourceSpec, definitions: &Catalog) -> Option<ManagedScan> {
+/// Returns the mark for a source that follows a managed relation, unless it needs its versions.
+pub(crate) fn ticked_scan(
+    graph: &JobGraph,
+    source: &SourceSpec,
+    definitions: &Catalog,
+) -> Option<ManagedScan> {
     let table = definitions.exact_table(&source.table).filter(|table| table.is_ticked())?;
+    let mut operators = graph.stages.iter().flat_map(|stage| &stage.chain);
+    if table.has_versions() && operators.any(|it| matches!(it.spec, OperatorSpec::TemporalJoin(_)))
+    {
+        return None;
+    }
     let relation = table.managed()?;
     let is_bounded = connector::source(source, &ConnectorContext::for_planning()).ok()?.bounded();
     if is_bounded || source.options.get("path")? != relation.url() {

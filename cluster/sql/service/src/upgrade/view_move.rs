@@ -106,7 +106,7 @@ impl Move<'_> {
     ) -> Result<Vec<(OperatorId, Goal)>> {
         let mut goals = Vec::new();
         for source in graph.stages.iter().filter_map(|stage| stage.source.as_ref()) {
-            let Some(mark) = ticked_scan(source, &self.definitions) else { continue };
+            let Some(mark) = ticked_scan(graph, source, &self.definitions) else { continue };
             let url = mark.relation.url();
             let goal = if mark.relation.is_log {
                 let log = connector::source(source, context)?.enumerator();

@@ -30,9 +30,14 @@ pub(super) fn followed(
 
 impl Inputs {
     /// Describes the tables of a build, which `is_ticked` if it is on the timeline.
-    pub(super) fn new(tables: Vec<Arc<TableDefinition>>, is_ticked: bool) -> Self {
-        let polled = tables.iter().filter(|table| !(is_ticked && table.is_ticked()));
-        Self { polled: polled.cloned().collect(), tables }
+    pub(super) fn new(
+        record: &Materialization,
+        catalog: &Catalog,
+        is_ticked: bool,
+    ) -> Result<Self> {
+        let tables = followed(record, catalog)?;
+        let polled = tables.iter().filter(|table| !is_ticked || record.may_poll(table, catalog));
+        Ok(Self { polled: polled.cloned().collect(), tables })
     }
 
     /// Returns the last removal of rows from each polled table.

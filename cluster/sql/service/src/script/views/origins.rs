@@ -214,18 +214,18 @@ impl Scripts {
         for (view, record) in views {
             let url = url_of(&record.build_name(record.build));
             let is_ticked = timeline.as_ref().is_some_and(|timeline| timeline.is_view(&url));
-            for name in record.followed {
-                let Some(table) = catalog.exact_table(&name) else { continue };
+            for name in &record.followed {
+                let Some(table) = catalog.exact_table(name) else { continue };
                 if !table.options.get("path").is_some_and(|path| removal.paths.contains(path)) {
                     continue;
                 }
-                let last_removal = if is_ticked && table.is_ticked() {
+                let last_removal = if is_ticked && !record.may_poll(table, catalog) {
                     None
                 } else {
                     Some(History::read(&table.options, &self.node.connectors).await?.last_removal)
                 };
                 let (view, url) = (view.name.clone(), url.clone());
-                removal.followers.push(Follower { view, url, table: name, last_removal });
+                removal.followers.push(Follower { view, url, table: name.clone(), last_removal });
             }
         }
         Ok(())

@@ -388,7 +388,7 @@ impl Reconciler {
             let catalog = &self.scripts.planner.catalog;
             let bound = catalog.parse(stored.definitions().catalog.clone()).await?;
             let is_ticked = has(TICKED_VARIABLE) == Some(true);
-            self.inputs = Some(Inputs::new(followed(record, &bound)?, is_ticked));
+            self.inputs = Some(Inputs::new(record, &bound, is_ticked)?);
         }
         let Some(inputs) = &self.inputs else { return Ok(None) };
         let latest = self.stored().checkpoint(u64::MAX).await?;

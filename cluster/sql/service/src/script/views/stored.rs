@@ -17,7 +17,7 @@ use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_timeline::Timeline;
 
 use super::builds::{Build, Report};
-use super::inputs::{Inputs, followed};
+use super::inputs::Inputs;
 use super::job_of;
 use crate::script::Scripts;
 use crate::script::resume::resume;
@@ -65,7 +65,7 @@ impl<'a> StoredBuild<'a> {
         catalog: &Catalog,
     ) -> Result<Inputs> {
         let (scripts, is_ticked) = (self.scripts, self.timeline.is_some());
-        let inputs = Inputs::new(followed(record, catalog)?, is_ticked);
+        let inputs = Inputs::new(record, catalog, is_ticked)?;
         let removals = inputs.removals(&scripts.node.connectors).await?;
         let (definitions, mut request) = job_of(view, record, catalog, &removals, is_ticked);
         self.release_earlier_builds(record).await?;
@@ -83,7 +83,7 @@ impl<'a> StoredBuild<'a> {
             }
         };
         scripts.node.job_records().update(&self.build.name, submit).await?;
-        Ok(Inputs::new(followed(record, &definitions)?, is_ticked))
+        Inputs::new(record, &definitions, is_ticked)
     }
 
     /// Releases what the earlier builds of the view hold in other systems, once they have stopped.

@@ -200,7 +200,15 @@ impl Writer {
     /// Commits the changes, and returns their timestamp.
     pub(super) async fn commit(&self, prepared: Prepared) -> Result<Timestamp, Stop> {
         let Prepared { write, guards, .. } = prepared;
-        let written = self.timeline.write(self.plan.table.url(), write, guards).await;
+        let (url, guards) = (self.plan.table.url(), Arc::new(guards));
+        let written = self.timeline.write(url, write, Arc::clone(&guards)).await;
+        // A flush writes only the last row of each key, so it must precede the key's next change.
+        if self.plan.has_versions
+            && written.is_ok()
+            && let Err(error) = self.timeline.flush_where(|it| it == url).boxed().await
+        {
+            tracing::warn!(url, %error, "a temporal join may miss a version of this table");
+        }
         written.map_err(|error| match error {
             Error::External { message, .. } => with_state(sql_state::RESOLUTION_UNKNOWN, message),
             other => other.into(),
