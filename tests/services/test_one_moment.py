@@ -196,3 +196,36 @@ def test_on_conflict_takes_the_columns_of_a_key_that_is_not_enforced(writer):
     for expected in (1, 2):
         writer.execute(f"INSERT INTO stock VALUES ('pen', 1) {upsert}")
         assert rows(writer, "SELECT * FROM stock") == [("pen", expected)]
+
+
+@pytest.mark.parametrize("key", ["NOT ENFORCED", ""])
+def test_a_temporal_join_sees_every_version(writer, key):
+    name = "upserted" if key else "updated"
+    time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts"
+    join = f"""SELECT n, rate FROM {name}_orders o
+        JOIN {name} FOR SYSTEM_TIME AS OF o.ts r ON o.k = r.k"""
+    writer.execute(f"""CREATE TABLE {name} (k STRING PRIMARY KEY {key}, rate INT, {time});
+        CREATE TABLE {name}_orders (k STRING, n INT, {time});
+        CREATE MATERIALIZED VIEW {name}_early AS {join}""")
+
+    def row(n, minute=0):
+        return f"('a', {n}, '2026-01-01 0{n}:0{minute}:00')"
+
+    if key:
+        writer.execute(f"INSERT INTO {name} VALUES {row(1)}, {row(2)}")
+    else:
+        writer.execute(f"INSERT INTO {name} VALUES {row(1)}")
+        writer.execute(f"UPDATE {name} SET (k, rate, ts) = {row(2)}")
+    for n in (3, 4):
+        writer.execute(f"UPDATE {name} SET (k, rate, ts) = {row(n)}")
+    writer.execute(f"INSERT INTO {name} VALUES ('z', 0, '2026-01-02 00:00:00')")
+    orders = ", ".join(row(n, minute=5) for n in (1, 2, 3, 4))
+    writer.execute(f"INSERT INTO {name}_orders VALUES {orders}, ('y', 0, '2026-01-02 00:00:00')")
+    writer.execute(f"CREATE MATERIALIZED VIEW {name}_late AS {join}")
+
+    expected = [(n, n) for n in (1, 2, 3, 4)]
+    assert sorted(rows(writer, join)) == expected
+    for view in ("early", "late"):
+        query = f"SELECT * FROM {name}_{view} ORDER BY n"
+        wait_until(query, lambda query=query: len(rows(writer, query)) == len(expected))
+        assert rows(writer, query) == expected

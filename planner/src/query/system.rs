@@ -148,13 +148,10 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
 
 /// Returns the row of `rainstorm.relations`. A view that no longer binds has no columns.
 fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Value {
-    let column = |field: &Field, comment: Option<&String>, default: Option<&String>| {
+    let column = |field: &Field, comment: Option<&String>| {
         let (name, of, nullable) =
             (field.name(), field.data_type().to_string(), field.is_nullable());
-        json!({
-            "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment,
-            "default": default,
-        })
+        json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
     };
     let uses = context.session.layers().flat_map(|layer| relations_used(layer, relation));
     let uses: BTreeSet<_> = uses.collect();
@@ -164,20 +161,23 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let query = table.materialized_query().map(|it| Passwords::find(it).masked());
             let kind = if schema == SCHEMA { relation.kind().name() } else { "system view" };
             let defaults = table.defaults();
-            let columns = (table.columns.iter())
-                .map(|it| column(&it.field(), it.comment.as_ref(), defaults.get(&it.name)));
+            let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
+            let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let (temporary, comment) = (table.temporary, &table.comment);
-            json!([schema, name, kind, temporary, comment, query, key, columns, connector, uses])
+            json!([
+                schema, name, kind, temporary, comment, query, key, columns, connector, uses,
+                defaults
+            ])
         }
         Relation::View(view) => {
             let bound = view_schema(context, view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
-            let columns: Vec<_> = fields.map(|field| column(field, None, None)).collect();
+            let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
             let query = Passwords::find(&view.query_sql).masked();
             let (temporary, comment) = (view.temporary, &view.comment);
-            json!([schema, name, "view", temporary, comment, query, [], columns, null, uses])
+            json!([schema, name, "view", temporary, comment, query, [], columns, null, uses, null])
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use arrow::array::ArrayRef;
+use arrow::array::{Array as _, ArrayRef};
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
 use rainstorm_sql_service::service::error::Result;
@@ -141,7 +141,12 @@ impl Object {
     /// Converts a row of `rainstorm.relations`.
     fn of_row(rows: &ArrayRef, row: usize) -> Option<Self> {
         let (columns, key) = (list(rows, "columns", row)?, list(rows, "primary_key", row)?);
-        let columns = (0..columns.len()).map(|index| Attribute::of_row(&columns, index));
+        let defaults = list(rows, "column_defaults", row);
+        let default = |index| {
+            let defaults = defaults.as_ref().filter(|it| index < it.len() && it.is_valid(index))?;
+            array_value_to_string(defaults, index).ok()
+        };
+        let columns = (0..columns.len()).map(|at| Attribute::of_row(&columns, at, default(at)));
         let key = (0..key.len()).map(|index| array_value_to_string(&key, index).ok());
         Some(Self {
             oid: 0,
@@ -222,7 +227,7 @@ impl Object {
 }
 
 impl Attribute {
-    fn of_row(columns: &ArrayRef, row: usize) -> Option<Self> {
+    fn of_row(columns: &ArrayRef, row: usize, default: Option<String>) -> Option<Self> {
         // Only the name of a nested type can fail to parse, because it contains names of fields.
         let parsed = string(columns, "arrow_type", row)?.parse();
         let data_type = parsed.unwrap_or(DataType::Struct(arrow::datatypes::Fields::empty()));
@@ -231,7 +236,7 @@ impl Attribute {
             type_oid: Type::of_arrow(&data_type).oid().into(),
             modifier: Type::modifier(&data_type).into(),
             is_nullable: flag(columns, "is_nullable", row)?,
-            default: string(columns, "default", row),
+            default,
             comment: string(columns, "comment", row),
         })
     }

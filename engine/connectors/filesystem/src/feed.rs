@@ -14,6 +14,7 @@ use super::managed::ticked;
 use super::options::Options;
 use super::source::position::Position;
 use super::source::rank::place_of;
+use super::source::sequence::unpacked;
 use super::table_root::TableRoot;
 use super::watch::monitor::{KnownFiles, Unread, next_commits};
 use super::{FilesystemSource, is_read_once};
@@ -72,6 +73,7 @@ impl History {
     /// them.
     #[must_use]
     pub fn is_ahead_of(&self, splits: &[SplitState]) -> bool {
+        let splits = &unpacked(splits);
         let undiscovered = next_commits(splits).flatten().filter(|next| *next > 0);
         undiscovered.chain(unread_commits(splits)).any(|next| Some(next) <= self.dropped_until)
     }
@@ -80,7 +82,7 @@ impl History {
     /// if it has yet to look at the table.
     #[must_use]
     pub fn discovered_by(&self, splits: &[SplitState]) -> Option<u64> {
-        let shards: Option<Vec<u64>> = next_commits(splits).collect();
+        let shards: Option<Vec<u64>> = next_commits(&unpacked(splits)).collect();
         if self.is_empty { Some(0) } else { shards?.into_iter().max() }
     }
 }
@@ -89,12 +91,13 @@ impl History {
 #[doc(hidden)]
 #[must_use]
 pub fn is_following(splits: &[SplitState]) -> bool {
-    next_commits(splits).next().is_some()
+    next_commits(&unpacked(splits)).next().is_some()
 }
 
 /// Returns whether the follower with these splits has read the rows of the commits before `end`.
 #[must_use]
 pub fn has_read(splits: &[SplitState], end: u64) -> bool {
+    let splits = &unpacked(splits);
     let undiscovered = next_commits(splits).map(Option::unwrap_or_default);
     undiscovered.chain(unread_commits(splits)).all(|next| next >= end)
 }

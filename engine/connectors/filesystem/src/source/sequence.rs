@@ -120,6 +120,18 @@ pub(super) fn files_of(splits: &[Split]) -> Result<Vec<SplitState>> {
     Ok(files.into_iter().map(SplitState::unread).collect())
 }
 
+/// Like [`files_of`], for the splits of a checkpoint. A sequence that cannot be read stays as it is.
+pub(crate) fn unpacked(splits: &[SplitState]) -> Vec<SplitState> {
+    let unpack = |state: &SplitState| {
+        let is_sequence = state.split.id == ALL_FILES && !state.finished;
+        match is_sequence.then(|| parse(&state.split.position)) {
+            Some(Ok(files)) => files.into_iter().map(SplitState::unread).collect(),
+            _ => vec![state.clone()],
+        }
+    };
+    splits.iter().flat_map(unpack).collect()
+}
+
 struct SequenceReader {
     source: Arc<FilesystemSource>,
     /// The id of the file that is being read, and its reader.
