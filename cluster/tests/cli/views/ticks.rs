@@ -1,6 +1,6 @@
 //! The jobs of views on the timeline: recovery, rebuilds, rescaling and restarts.
 
-use rainstorm_testing::Cluster;
+use rainstorm_testing::{Cluster, eventually};
 
 use crate::{program, run};
 
@@ -73,18 +73,20 @@ async fn a_temporal_join_takes_an_update_as_a_new_version() {
          CREATE TABLE rates (c STRING PRIMARY KEY, r INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
          CREATE TABLE orders (c STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
          INSERT INTO rates VALUES ('a', 1, {0}), ('b', 10, {0});
-         CREATE MATERIALIZED VIEW v {SLOW} AS SELECT o.c, r FROM orders AS o
+         CREATE MATERIALIZED VIEW v AS SELECT o.c, r FROM orders AS o
            JOIN rates FOR SYSTEM_TIME AS OF o.ts ON o.c = rates.c;
          UPDATE rates SET r = 2 * r, ts = {2}; INSERT INTO rates VALUES ('z', 0, {4});
-         INSERT INTO orders VALUES ('a', {1}), ('b', {1}), ('a', {3}), ('none', {4});
-         SELECT * FROM v",
+         INSERT INTO orders VALUES ('a', {1}), ('b', {1}), ('a', {3}), ('none', {4})",
         at(0),
         at(10),
         at(20),
         at(30),
         at(40)
     );
-    assert_eq!(cluster.sql(&script).await, ["a,1", "a,2", "b,10"]);
+    cluster.sql(&script).await;
+    // The view polls the versions, so a statement does not wait for them.
+    let rows = async || Some(cluster.sql("SELECT * FROM v").await).filter(|rows| rows.len() >= 3);
+    assert_eq!(eventually("the view has the rows", rows).await, ["a,1", "a,2", "b,10"]);
 }
 
 #[tokio::test]
