@@ -45,8 +45,8 @@ impl Context {
     /// Returns whether every node is known to run a release after 0.2.
     ///
     /// The release of a node is unknown until this one has heard of it. A voter is awaited for ever,
-    /// because it may become the leader. Any other node of the ring may have left for good, so it is
-    /// awaited only for [`REJOIN_WAIT`] after `since`.
+    /// because it may become the leader. Any other node of the ring may have left permanently, so it
+    /// is awaited only for [`REJOIN_WAIT`] after `since`.
     pub(crate) fn is_upgraded(&self, since: Instant) -> bool {
         let known: Vec<_> = self.members.list().into_iter().map(|node| node.uuid).collect();
         let mut awaited = Vec::new();

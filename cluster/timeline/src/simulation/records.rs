@@ -138,9 +138,9 @@ impl Simulation {
                 }
             };
             let is_shown = |(index, shown): &(usize, Timestamp)| index == relation && *shown >= at;
-            assert!(!self.leader.shown.iter().any(is_shown), "taken back: r{relation} at {at}");
+            assert!(!self.leader.shown.iter().any(is_shown), "rolled back: r{relation} at {at}");
             if !parts.is_empty() {
-                assert!(node.at(Timestamp::MAX).0 <= at, "taken back: r{relation} at {at}");
+                assert!(node.at(Timestamp::MAX).0 <= at, "rolled back: r{relation} at {at}");
                 let mut rows = node.latest().clone();
                 rows.add_parts(parts);
                 node.history.push((at, rows));
