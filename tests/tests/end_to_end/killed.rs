@@ -123,6 +123,10 @@ async fn files_as_they_come_are_copied_once() -> Result<(), Failed> {
     }
     for turn in 0..KILLS {
         running.kill().await?;
+        // The log is rotated twice after the first checkpoint, which may have none of its lines.
+        while turn == 0 && std::fs::read_dir(cluster.here().join("log"))?.count() < 3 {
+            pause(10).await;
+        }
         running = cluster.spawn(["run", "copy.sql", "--restore"]);
         pause(100 + turn * 170 % 700).await;
     }

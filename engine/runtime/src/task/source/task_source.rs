@@ -43,6 +43,9 @@ impl TaskSource {
             preparer.keep_dead_letters();
         }
         let splits = std::mem::take(&mut task.splits);
+        if let TaskSplits::Shared(pool, _) = &splits {
+            pool.find_followed().await;
+        }
         let options = WatermarkOptions::of(&spec.options)?;
         let idle_timeout = options.idle_timeout(task.graph.settings.idle_timeout);
         let stays_open = task.graph.stays_open(task.id.stage);

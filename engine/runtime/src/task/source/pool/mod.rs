@@ -245,6 +245,16 @@ impl SplitPool {
         Some(self.lock().look.get_or_insert_with(look).clone())
     }
 
+    /// Waits until a watch of growing splits has looked once. A checkpoint from before that would not
+    /// name the followed log, so a restored job would miss the files that were rotated meanwhile.
+    pub(crate) async fn find_followed(self: &Arc<Self>) {
+        let follows = self.watch.as_ref().is_some_and(|watch| watch.follows());
+        let is_due = follows && !self.lock().has_looked;
+        if let Some(look) = is_due.then(|| self.look()).flatten() {
+            look.await;
+        }
+    }
+
     /// Returns the next piece for `reader`, which has reached checkpoint `epoch`. If `own` is
     /// given, only a split with a lower watermark qualifies.
     ///
