@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_core::graph::OperatorSpec;
 use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -132,6 +133,10 @@ impl ScriptPlanner<'_> {
             message,
         }));
         let complete = job.bounded.then(|| {
+            let mut operators = job.graph.stages.iter().flat_map(|stage| &stage.chain);
+            if operators.any(|operator| matches!(operator.spec, OperatorSpec::Limit(_))) {
+                return format!("{kind} {} stops changing when it reaches its LIMIT", table.name);
+            }
             format!("{kind} {} is complete and will not change: its input is bounded", table.name)
         });
         let ttl = job.graph.settings.state_ttl.filter(|_| !job.bounded).map(|ttl| {
