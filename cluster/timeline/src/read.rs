@@ -269,6 +269,7 @@ pub(crate) fn moment(state: &State, urls: &[String], common: Option<Common>) -> 
     for url in urls {
         let relation = state.relations.get(url).ok_or_else(|| dropped(url))?;
         let snapshot = relation.snapshot(at).ok_or_else(|| dropped(url))?;
+        relation.shown.set(relation.shown.get().max(snapshot.changed));
         moment.floor = moment.floor.max(common.map_or(snapshot.changed, |common| common.from));
         moment.snapshots.insert(url.clone(), snapshot);
         if common.is_none() && !schedule.is_open(relation.id) {

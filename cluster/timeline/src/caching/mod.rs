@@ -1,10 +1,12 @@
 //! Reads relations through the keyed store, or from their files if it lacks their rows.
 //!
+//! - `lookup`: finds rows by one value of a key or an index
 //! - `scan`: serves the scans of queries
 //! - `keys`: finds rows by their keys for writers
 //! - `update`: loads a relation into the store, and keeps it current
 
 mod keys;
+mod lookup;
 mod scan;
 #[cfg(test)]
 mod tests;
@@ -12,15 +14,16 @@ mod update;
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::RecordBatch;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use rainstorm_base::sync::lock;
 use rainstorm_engine::Result;
-use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_engine::batch::Batch;
 use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
 use rainstorm_engine::connector::timeline::Definition;
 
+pub use self::lookup::Probe;
 use crate::keyed::{Entry, PinnedRows, Status};
 use crate::timeline::{Timeline, on_thread};
 
@@ -31,27 +34,6 @@ const AWAITED_BYTES: u64 = 16 << 20;
 const TINY_ROWS: usize = 256;
 
 impl Timeline {
-    /// Returns some columns of the first `limit` rows of a snapshot whose key or index has one value.
-    /// All columns are those of `relation`, the reader's definition. Returns `None` if the relation is
-    /// not cached, or if so many rows have the value that an ordinary query must read them.
-    ///
-    /// # Errors
-    /// `Compute`.
-    pub async fn look_up(
-        self: &Arc<Self>,
-        snapshot: &Snapshot,
-        relation: &Arc<Definition>,
-        (index, value): (&[usize], &[ArrayRef]),
-        columns: &[usize],
-        limit: usize,
-    ) -> Result<Option<Vec<ArrayRef>>> {
-        let Some(rows) = self.cached(snapshot, relation, Some(index)).await else {
-            return Ok(None);
-        };
-        let Some(places) = rows.find(index, value, TARGET_BATCH_ROWS)? else { return Ok(None) };
-        rows.visible.columns_at(&places[..limit.min(places.len())], columns).map(Some)
-    }
-
     /// Returns all rows of a snapshot, if the relation is cached. They begin with the columns of
     /// `relation`, the reader's definition.
     pub async fn cached_rows(

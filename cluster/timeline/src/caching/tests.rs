@@ -24,9 +24,10 @@ use rainstorm_engine::storage::Storage;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::lookup::readable_version;
 use crate::keyed::MEMORY_HOLDER;
 use crate::keyed::testing::{Row, batch_of, changes_of, relation, rows_of};
-use crate::{Access, Opener, Timeline, Write};
+use crate::{Access, Opener, Probe, Timeline, Timestamp, ViewCommit, ViewSpec, Write};
 
 struct Leader {
     timeline: Arc<Timeline>,
@@ -203,7 +204,8 @@ async fn a_column_can_be_added_to_a_cached_table() {
     let number = |value: Option<i64>| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
     let added_in = async |snapshot: &Snapshot, id| {
         let key = [number(Some(id))];
-        leader.timeline.look_up(snapshot, &wide, (&[0], &key), &[2], 1).await.unwrap()
+        let probe = Probe { relation: &wide, index: &[0], value: &key, columns: &[2], limit: 1 };
+        leader.timeline.look_up(snapshot, probe).await.unwrap()
     };
     assert_eq!(added_in(&before, 0).await, Some(vec![number(None)]));
     let columns = [batch_of(&numbered(2)[1..]).columns(), &[number(Some(7))]].concat();
@@ -242,4 +244,40 @@ async fn a_scan_does_not_load_a_table_without_a_key() {
     let snapshot = leader.write(&table, changes_of(&[], &numbered(3))).await;
     assert_eq!(leader.scan(&snapshot, None).await, numbered(3));
     assert!(lock(&leader.timeline.keyed.entries).is_empty());
+}
+
+#[tokio::test]
+async fn a_lookup_omits_only_the_one_change_of_a_view_that_no_client_knows() {
+    let (leader, table, view) = (Leader::open().await, relation("t", &[0]), relation("v", &[0]));
+    let (timeline, rows, start) = (&leader.timeline, numbered(3), Timestamp::default());
+    let read = |relation: &Definition, reached, floor| {
+        readable_version(&timeline.shared().state, relation, reached, floor).map(|it| it.0)
+    };
+    let first = leader.write(&table, changes_of(&[], &rows[..1])).await.changed;
+    let second = leader.write(&table, changes_of(&[], &rows[1..2])).await.changed;
+    assert_eq!(read(&table, second, start), Some(second));
+    assert_eq!(read(&table, first, start), None, "a table has every acknowledged write");
+
+    let spec = ViewSpec { inputs: Vec::new(), period_ms: 1000, uses_clock: false };
+    timeline.define_view(&view, spec).await.unwrap();
+    let job = timeline.attach(view.url(), false).unwrap();
+    let commit = async |row: usize| {
+        let (parts, number) = (vec![Part::Rows(changes_of(&[], &rows[row..=row]))], row as u64 + 1);
+        let commit =
+            ViewCommit { tick: None, number, manifest: "{}".into(), parts, is_restless: false };
+        job.commit(commit).await.unwrap();
+        timeline.latest(view.url()).unwrap().changed
+    };
+    let (first, second) = (commit(0).await, commit(1).await);
+    assert_eq!(read(&view, first, start), Some(first));
+    assert_eq!(read(&view, first, second), None, "the session has seen a later timestamp");
+    let third = commit(2).await;
+    assert_eq!(read(&view, first, start), None, "the cache is two changes behind");
+    assert_eq!(read(&view, second, start), Some(second));
+    let subscriber = timeline.follow(&view, true).await.unwrap();
+    assert_eq!(read(&view, second, start), None, "a subscriber may have the change");
+    drop(subscriber);
+    timeline.read(std::slice::from_ref(&view), start, Duration::ZERO).await.unwrap();
+    assert_eq!(read(&view, second, start), None, "another session has read the change");
+    assert_eq!(read(&view, third, start), Some(third));
 }

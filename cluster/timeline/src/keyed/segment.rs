@@ -104,7 +104,11 @@ fn with_own_strings(rows: &RecordBatch) -> Result<RecordBatch> {
 /// Returns the place of a row, unless compaction has removed it.
 pub(super) fn locate(segments: &[Arc<Segment>], id: RowId) -> Option<Place> {
     let position = segments.partition_point(|segment| segment.ids[0] <= id).checked_sub(1)?;
-    Some((position, segments[position].ids.binary_search(&id).ok()?))
+    let ids = &segments[position].ids;
+    // The ids of a segment are consecutive until it loses rows.
+    let guess = (id - ids[0]) as usize;
+    let row = if ids.get(guess) == Some(&id) { guess } else { ids.binary_search(&id).ok()? };
+    Some((position, row))
 }
 
 /// Copies some columns of the rows at ascending places, of which there is at least one.

@@ -1,5 +1,6 @@
 //! A relation in the leader's memory: its recent changes, its files and its readers.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -47,6 +48,8 @@ pub(crate) struct Relation {
     /// For an `http` table, the offset after its last row from each timestamp on.
     pub(crate) ends: Vec<(Timestamp, u64)>,
     pub(crate) followers: BTreeMap<u64, Position>,
+    /// Its last change that a statement has read or waited for.
+    pub(crate) shown: Cell<Timestamp>,
     /// The timestamps up to which flushes have tried to write its present files. Any of them may
     /// turn out to have succeeded.
     pub(super) attempts: BTreeSet<Timestamp>,
@@ -77,6 +80,7 @@ impl Relation {
             bases,
             ends,
             followers,
+            shown: Cell::default(),
             attempts: BTreeSet::new(),
             is_suspect: false,
             needs_compaction: false,

@@ -27,7 +27,7 @@ use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
-use rainstorm_timeline::Timeline;
+use rainstorm_timeline::{Probe, Timeline};
 
 use super::Scripts;
 use super::reading::Reader;
@@ -229,9 +229,18 @@ impl Scripts {
         };
         let value: Option<Vec<_>> = index.iter().zip(positions).map(array).collect();
         let Some(value) = value else { return Ok(None) };
+        let probe = Probe { relation, index, value: &value, columns, limit };
+        if !plan.reads.is_strict && (plan.path.view.is_none() || self.views.have_moved()) {
+            let from = floor.get().max(plan.timeline.opened()).max(plan.reads.min_timestamp);
+            if let Some((columns, from)) = plan.timeline.look_up_at_once(from, probe)? {
+                floor.raise(from);
+                let warnings = Vec::from_iter(self.staleness(&plan.lineage).await);
+                return Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }));
+            }
+        }
         let found = async {
             let (snapshot, warnings) = self.snapshot_for(plan, floor).await?;
-            let found = plan.timeline.look_up(&snapshot, relation, (index, &value), columns, limit);
+            let found = plan.timeline.look_up(&snapshot, probe);
             let Some(columns) = found.await? else { return Ok(None) };
             Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }))
         };

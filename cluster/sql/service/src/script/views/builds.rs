@@ -1,7 +1,7 @@
 //! What the leader knows of each build, and wakes its reconciler when the catalog changes for it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
@@ -117,6 +117,11 @@ pub(super) fn view_id(build: &str) -> &str {
 }
 
 impl Views {
+    /// Returns whether every view is known to be on the timeline.
+    pub(in crate::script) fn have_moved(&self) -> bool {
+        self.have_moved.load(Ordering::Acquire)
+    }
+
     pub(super) fn build(&self, name: &str) -> Option<Arc<Build>> {
         lock(&self.builds).get(name).cloned()
     }

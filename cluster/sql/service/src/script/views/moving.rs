@@ -76,7 +76,7 @@ impl Scripts {
         catalog: &Catalog,
         timeline: &Timeline,
     ) -> bool {
-        if self.views.have_moved.load(Ordering::Acquire) {
+        if self.views.have_moved() {
             return false;
         }
         let outside = |table: &TableDefinition| {

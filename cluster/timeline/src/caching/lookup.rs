@@ -1,0 +1,115 @@
+//! Finds the rows with one value of a key or an index.
+
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use rainstorm_base::sync::lock;
+use rainstorm_engine::Result;
+use rainstorm_engine::batch::TARGET_BATCH_ROWS;
+use rainstorm_engine::connector::filesystem::managed::Snapshot;
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+
+use super::covers;
+use crate::keyed::{PinnedRows, Status};
+use crate::state::State;
+use crate::timeline::Timeline;
+
+/// What a lookup asks for. All columns are those of `relation`.
+#[derive(Debug, Clone, Copy)]
+pub struct Probe<'a> {
+    /// The reader's definition.
+    pub relation: &'a Arc<Definition>,
+    /// The columns of the key or of an index.
+    pub index: &'a [usize],
+    /// One value for each of them.
+    pub value: &'a [ArrayRef],
+    /// The columns to return.
+    pub columns: &'a [usize],
+    /// The most rows to return.
+    pub limit: usize,
+}
+
+impl Probe<'_> {
+    fn in_rows(&self, rows: &PinnedRows) -> Result<Option<Vec<ArrayRef>>> {
+        let Some(places) = rows.find(self.index, self.value, TARGET_BATCH_ROWS)? else {
+            return Ok(None);
+        };
+        rows.visible.columns_at(&places[..self.limit.min(places.len())], self.columns).map(Some)
+    }
+}
+
+impl Timeline {
+    /// Looks up rows in a snapshot. Returns `None` if the relation is not cached, or if so many rows have
+    /// the value that an ordinary query must read them.
+    ///
+    /// # Errors
+    /// `Compute`.
+    pub async fn look_up(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        probe: Probe<'_>,
+    ) -> Result<Option<Vec<ArrayRef>>> {
+        let rows = self.cached(snapshot, probe.relation, Some(probe.index)).await;
+        rows.map_or(Ok(None), |rows| probe.in_rows(&rows))
+    }
+
+    /// Looks up rows at a timestamp from `floor` on, if that needs no wait. Also returns the session's
+    /// new floor.
+    ///
+    /// # Errors
+    /// `Compute`.
+    pub fn look_up_at_once(
+        &self,
+        floor: Timestamp,
+        probe: Probe<'_>,
+    ) -> Result<Option<(Vec<ArrayRef>, Timestamp)>> {
+        let Some((rows, floor)) = self.cached_at_once(floor, probe) else { return Ok(None) };
+        Ok(probe.in_rows(&rows)?.map(|columns| (columns, floor)))
+    }
+
+    fn cached_at_once(
+        &self,
+        floor: Timestamp,
+        Probe { relation, index, .. }: Probe<'_>,
+    ) -> Option<(PinnedRows, Timestamp)> {
+        let entry = Arc::clone(lock(&self.keyed.entries).get(relation.url())?);
+        if self.stopped.is_cancelled() || !covers(&entry.relation, relation) {
+            return None;
+        }
+        let (rows, reached) = match &*entry.status.borrow() {
+            Status::Ready(rows, reached) => (Arc::clone(rows), *reached),
+            Status::Loading | Status::Unavailable => return None,
+        };
+        let (changed, floor) = readable_version(&self.shared().state, relation, reached, floor)?;
+        entry.note_use(Some(index), self.context.clock.instant());
+        Some((rows.at(changed)?, floor))
+    }
+}
+
+/// Returns the last change of the rows that a session reads, and its new floor, if a cache with the
+/// changes up to `reached` has these rows.
+///
+/// A large change takes the cache a while. Until then, a view is read without it, as if its commit had
+/// taken longer. That ends as soon as any client may know of the change, or another follows it.
+pub(super) fn readable_version(
+    state: &State,
+    reader: &Definition,
+    reached: Timestamp,
+    floor: Timestamp,
+) -> Option<(Timestamp, Timestamp)> {
+    let relation = state.relations.get(reader.url())?;
+    let (stored, floor) = (&relation.stored, floor.max(relation.readable_from()));
+    if reader.key_names() != stored.definition.key_names() {
+        return None;
+    }
+    if reached >= stored.changed {
+        let common = state.schedule.common(&[relation.id], floor)?;
+        return (common.at >= stored.changed).then_some((stored.changed, common.from));
+    }
+    let is_known = relation.shown.get() > reached
+        || relation.followers.values().any(|follower| follower.is_eager);
+    let (next, at) = (stored.between(reached, Timestamp::MAX).next()?, floor.max(reached));
+    let is_only = next.at == stored.changed && stored.can_follow(reached);
+    let span = state.schedule.span(relation.id, at).filter(|_| at < next.first_at)?;
+    (stored.view.is_some() && is_only && !is_known).then_some((reached, span.from))
+}
