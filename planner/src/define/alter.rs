@@ -94,16 +94,19 @@ impl Definer<'_> {
             }
             Alteration::DropWatermark => base.watermark = None,
             Alteration::Set(options) => {
-                let is_change =
-                    |key: &str, value: &str| key != "connector" || value != base.connector;
+                let is_change = |key: &str, value: &str| match key {
+                    "connector" => value != base.connector,
+                    "format" => base.options.get(key).is_none_or(|format| format != value),
+                    _ => true,
+                };
                 for option in options.iter().filter(|it| is_change(&it.key, &it.value)) {
-                    check_changeable(&option.key, option.key_span)?;
+                    check_changeable(table, &option.key, option.key_span)?;
                 }
                 create.options.clone_from(options);
             }
             Alteration::Reset(keys) => {
                 for key in keys {
-                    check_changeable(&key.value, key.span)?;
+                    check_changeable(table, &key.value, key.span)?;
                     base.options.remove(&key.value);
                 }
             }
@@ -197,10 +200,16 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
     Ok(())
 }
 
-fn check_changeable(key: &str, span: Span) -> Result<(), SqlError> {
+fn check_changeable(table: &TableDefinition, key: &str, span: Span) -> Result<(), SqlError> {
     let option =
         TableOption { key: key.to_owned(), value: String::new(), key_span: span, value_span: span };
-    if !["connector", DIALECT].contains(&key) && !option.is_constraint() && !is_attribute(key) {
+    // Its files would have two formats.
+    let is_stored = key == "format" && table.managed().is_some_and(|relation| !relation.is_log);
+    if !is_stored
+        && !["connector", DIALECT].contains(&key)
+        && !option.is_constraint()
+        && !is_attribute(key)
+    {
         return Ok(());
     }
     let message = format!("ALTER TABLE cannot change the option '{key}'");

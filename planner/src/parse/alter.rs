@@ -9,7 +9,8 @@ use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::settings::PARALLELISM_MAX;
 use crate::statement::{Alteration, MaintenanceClause, Statement, TableCommand, TableName};
 
-const REPLACE: &str = "use CREATE OR REPLACE TABLE, which keeps the table's files";
+const REPLACE: &str = "create another table and copy the rows; if the table has a 'path', \
+    CREATE OR REPLACE TABLE keeps its files";
 
 fn maintain(table: TableName, clause: MaintenanceClause) -> Statement {
     Statement::Table(Box::new(TableCommand::Maintain(table, clause)))

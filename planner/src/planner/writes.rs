@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use rainstorm_core::connector::timeline::is_managed_directory;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::TableDefinition;
-use crate::error::SqlErrors;
+use crate::catalog::{Relation, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::query::{self, BoundInsert, BoundWrite};
 use crate::script::Step;
 use crate::settings::{Settings, TimelineUse};
@@ -16,6 +17,7 @@ impl ScriptPlanner<'_> {
     /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
     pub(super) fn write(&mut self, write: &Write, span: Span) -> Result<(), SqlErrors> {
         let mut table = query::written_table(self.context(), write)?;
+        self.check_own_files(&table, span)?;
         self.flush()?;
         self.check_reached(span)?;
         if !matches!(write.verb, Verb::Insert(..)) {
@@ -28,6 +30,9 @@ impl ScriptPlanner<'_> {
 
     /// Plans an INSERT or a statement set.
     pub(super) fn inserts(&mut self, inserts: &[Insert], span: Span) -> Result<(), SqlErrors> {
+        for table in inserts.iter().filter_map(|insert| self.session.table(&insert.table.value)) {
+            self.check_own_files(table, span)?;
+        }
         if let Some(bound) = self.bind_write(inserts)? {
             self.flush()?;
             // A job can run beside the unbounded ones, if it reads nothing that they write.
@@ -38,6 +43,23 @@ impl ScriptPlanner<'_> {
             }
         }
         self.insert(self.bind(inserts)?)
+    }
+
+    /// Refuses a write into the directory of a table with a key, unless it has the same form. The files
+    /// of that table are changes, and other rows would make them unreadable.
+    fn check_own_files(&self, table: &TableDefinition, span: Span) -> Result<(), SqlError> {
+        let path = table.options.get("path").filter(|path| is_managed_directory(path));
+        let Some(path) = path.filter(|_| !table.has_upserts()) else { return Ok(()) };
+        let owner = self.session.catalog.relations().find_map(|relation| match relation {
+            Relation::Table(other) if other.options.get("path") == Some(path) => {
+                other.has_upserts().then_some(&other.name)
+            }
+            _ => None,
+        });
+        let Some(owner) = owner else { return Ok(()) };
+        let message = format!("table '{}' has the files of '{owner}', but not its key", table.name);
+        let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+        Err(error.with_help(format!("write to '{owner}' itself")))
     }
 
     /// Returns `None` if INSERTs are a job.

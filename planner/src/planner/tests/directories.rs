@@ -109,3 +109,16 @@ fn only_options_that_no_reader_uses_change_under_a_materialized_view() {
         check_refused(&session, &format!("ALTER TABLE {change}"), "view 'v' depends on it");
     }
 }
+
+#[test]
+fn no_statement_puts_files_of_another_form_into_the_directory_of_a_table() {
+    let session = session_with("CREATE TABLE a (n INT PRIMARY KEY)");
+    check_refused(&session, "ALTER TABLE a SET ('format' = 'json')", "cannot change the option");
+    let other = format!(
+        "CREATE TABLE b (n INT) WITH ('connector' = 'filesystem', 'format' = 'parquet', 'path' = '{}')",
+        path_of(&session, "a")
+    );
+    for write in ["INSERT INTO b VALUES (1)", "INSERT OVERWRITE b VALUES (1)", "DELETE FROM b"] {
+        check_refused(&session, &format!("{other}; {write}"), "has the files of 'a'");
+    }
+}
