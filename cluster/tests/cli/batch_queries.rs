@@ -119,6 +119,25 @@ async fn the_memory_limit_of_a_process_holds_on_masters_and_workers() {
     assert_eq!(ran.code, Some(0), "failed queries release their memory: {}", ran.stderr);
 }
 
+#[tokio::test]
+async fn a_large_table_is_joined_with_a_small_one_in_little_memory() {
+    let cluster = Cluster::with_worker(program, "1", &["--memory-limit", "48 mb"]).await;
+    let load = "CREATE TEMPORARY TABLE numbers (id BIGINT) WITH ('connector' = 'datagen',
+          'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '200000',
+          'rows-per-second' = '1000000');
+        CREATE TABLE large (id BIGINT, n INT, text STRING); CREATE TABLE few (id BIGINT);
+        INSERT INTO large SELECT id, 0, LPAD(CAST(id AS STRING), 300, '.') FROM numbers;
+        INSERT INTO few VALUES (1), (2), (0)";
+    cluster.sql(load).await;
+    let joined = "SELECT COUNT(few.id), MAX(LENGTH(text)) FROM large LEFT JOIN few USING (id)";
+    assert_eq!(cluster.sql(joined).await, ["2,300"]);
+    cluster.sql("UPDATE large SET n = 5 FROM few WHERE few.id + 1 = large.id").await;
+    cluster.sql("DELETE FROM large WHERE id IN (SELECT id FROM few)").await;
+    let rest = "SELECT COUNT(*), SUM(n), MAX(LENGTH(text)) FROM large
+        WHERE NOT EXISTS (SELECT 1 FROM few WHERE few.id + 10 = large.id)";
+    assert_eq!(cluster.sql(rest).await, ["199995,5,300"]);
+}
+
 const TEMPORARY: &str = "CREATE TEMPORARY TABLE t (x BIGINT) WITH ('connector' = 'filesystem',
   'path' = 't.csv', 'format' = 'csv');
 CREATE TEMPORARY FUNCTION twice(x BIGINT) RETURNS BIGINT RETURN 2 * x;

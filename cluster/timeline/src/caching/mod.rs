@@ -122,7 +122,7 @@ fn covers(wide: &Definition, narrow: &Definition) -> bool {
 }
 
 /// Returns the size of a snapshot's files and changes.
-fn stored_bytes(snapshot: &Snapshot) -> u64 {
+pub fn stored_bytes(snapshot: &Snapshot) -> u64 {
     let parts = snapshot.changes.iter().flat_map(|change| &change.parts);
     snapshot.files.bytes() + parts.map(Part::bytes).sum::<u64>()
 }

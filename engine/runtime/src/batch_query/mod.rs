@@ -8,6 +8,7 @@ mod cancel;
 mod counting_join;
 mod disk;
 mod error_context;
+mod join_sides;
 mod memory;
 mod order;
 mod over;
@@ -51,6 +52,7 @@ use rainstorm_core::memory::MemoryBudget;
 use rainstorm_functions::{is_current_time, with_current_time};
 use tokio_util::sync::CancellationToken;
 
+pub use self::join_sides::with_small_sides_held;
 use self::memory::BudgetPool;
 use self::order::shows_order;
 pub(crate) use self::source::counting_source_of;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch_query::{map_tables, tables_of};
+use rainstorm_engine::batch_query::{map_tables, tables_of, with_small_sides_held};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::MONITOR_INTERVAL;
 use rainstorm_engine::connector::filesystem::managed::{Snapshot, StatementRows};
@@ -19,7 +19,7 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp};
+use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp, stored_bytes};
 
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
@@ -212,6 +212,13 @@ impl ScriptRun {
         };
         for query in queries.iter_mut().filter(|_| needs_pins) {
             **query = pinned_query(query, &read)?;
+        }
+        let size_of = |scan: &SourceSpec| {
+            let rows = read.snapshots.get(scan.options.get("path")?)?;
+            (!rows.relation.is_log).then(|| stored_bytes(rows))
+        };
+        for query in queries.iter_mut() {
+            **query = Arc::new(with_small_sides_held(query, size_of).map_err(Error::of_query)?);
         }
         let (logs, others): (Vec<_>, Vec<_>) =
             read.snapshots.into_iter().partition(|(_, rows)| rows.relation.is_log);
