@@ -74,6 +74,15 @@ def test_views_of_0_2_0_move_to_the_timeline_with_their_state(rainstorm, kills):
     assert api.sql(f"{STRICT} SELECT * FROM all_dues") == [[21]]
 
 
+def test_a_suspended_view_of_0_2_0_is_not_read_until_it_has_been_rebuilt(rainstorm):
+    unpack(rainstorm, "6becdf2b")
+    api = Api.of(rainstorm)
+    api.sql("DROP JOB 'copy'; DROP MATERIALIZED VIEW minutes; DROP MATERIALIZED VIEW rated")
+    api.sql("UPDATE orders SET n = n + 10")
+    assert api.sql(f"{STRICT} ALTER MATERIALIZED VIEW paused RESUME; SELECT * FROM paused") == [[3]]
+    check_views(api)
+
+
 def test_the_timeline_of_0_3_0_opens(rainstorm):
     unpack(rainstorm, "0.3.0-timeline")
     api = check_continues(rainstorm)

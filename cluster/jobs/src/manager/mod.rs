@@ -447,7 +447,9 @@ impl JobManager {
     fn satisfied(&mut self, stage: StageId, effects: &mut Vec<Effect>) {
         self.satisfied.insert(stage);
         let mut stages = self.graph.needless_sources(&self.satisfied);
-        stages.retain(|stage| !self.ended.contains(stage));
+        stages.retain(|stage| {
+            !self.ended.contains(stage) && !view::may_lose_rows(&self.graph, *stage)
+        });
         if self.state != JobState::Running || stages.is_empty() {
             return;
         }

@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::Committable;
+use rainstorm_engine::connector::timeline::{ManagedScan, Reads};
+use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::task::TaskId;
+use rainstorm_engine::{OperatorId, StageId};
 
 use super::{Effect, JobManager, JobState, Kept};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};
@@ -114,4 +116,12 @@ impl JobManager {
             self.move_tasks(now, effects);
         }
     }
+}
+
+/// Returns whether a stage reads a table or a view by ticks. It must continue after a LIMIT has been
+/// reached, because a later removal of rows rebuilds the view.
+pub(super) fn may_lose_rows(graph: &JobGraph, stage: StageId) -> bool {
+    let source = graph.stage(stage).source.as_ref();
+    let mark = source.and_then(|source| ManagedScan::of(&source.options).ok().flatten());
+    mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)) && !mark.relation.is_log)
 }

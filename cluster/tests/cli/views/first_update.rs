@@ -60,3 +60,59 @@ async fn a_follower_refuses_the_change_until_it_cannot_be_restored() {
         ["0"]
     );
 }
+
+#[tokio::test]
+async fn no_statement_cuts_off_the_follower_of_a_view_or_a_table_silently() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let tables = "CREATE TABLE t (n INT); CREATE TABLE keyed (n INT PRIMARY KEY);
+        CREATE TABLE copy (n INT PRIMARY KEY NOT ENFORCED); INSERT INTO t VALUES (1);
+        CREATE MATERIALIZED VIEW v AS SELECT n FROM t";
+    cluster.sql(tables).await;
+    let followed = "/*+ OPTIONS('source.monitor-interval' = '50 ms') */";
+    let job = format!(
+        "SET 'execution.checkpointing.interval' = '100 ms';
+        INSERT INTO copy SELECT n FROM v {followed} UNION ALL SELECT n FROM keyed {followed}"
+    );
+    cluster.write("job.sql", &job);
+    cluster.run(["submit", "job.sql", "--name", "follower"]).await.success().unwrap();
+    let has_copied = async || (cluster.sql("SELECT n FROM copy").await == ["1"]).then_some(());
+    eventually("the job has a checkpoint", has_copied).await;
+    for (statement, expected) in [
+        ("DELETE FROM t", "view 'v' must be rebuilt for that, but job follower follows"),
+        ("TRUNCATE keyed", "job follower follows the table, and gets no retractions"),
+        ("REFRESH MATERIALIZED VIEW v", "job follower follows the former rows"),
+    ] {
+        let said = cluster.attempt(statement).await.stderr;
+        assert!(said.contains(expected), "{statement}: {said}");
+    }
+}
+
+#[tokio::test]
+async fn a_view_that_has_reached_its_limit_loses_the_rows_of_its_table() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let create = "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (1), (1);
+        CREATE MATERIALIZED VIEW v AS SELECT n FROM t LIMIT 2";
+    assert!(!cluster.attempt(create).await.stderr.contains("warning"));
+    for (change, rows) in [
+        ("INSERT INTO t VALUES (1)", &["1", "1"][..]),
+        ("INSERT OVERWRITE t VALUES (7), (7), (7)", &["7", "7"]),
+        ("TRUNCATE t", &[]),
+    ] {
+        assert_eq!(cluster.sql(&format!("{STRICT}; {change}; SELECT * FROM v")).await, rows);
+    }
+}
+
+#[tokio::test]
+async fn a_rebuild_that_repeats_lookups_says_so_and_a_resumed_view_is_current() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let create = "CREATE TABLE t (k INT); CREATE TABLE prices (k INT PRIMARY KEY, price INT);
+        INSERT INTO prices VALUES (1, 10); INSERT INTO t VALUES (1), (2);
+        CREATE MATERIALIZED VIEW v AS
+        SELECT price FROM t JOIN prices FOR SYSTEM_TIME AS OF PROCTIME() p ON t.k = p.k";
+    cluster.sql(create).await;
+    let said = cluster.attempt("DELETE FROM t WHERE k = 2").await.stderr;
+    assert!(said.contains("its lookup join has given all rows the present values"), "{said}");
+    cluster.sql("ALTER MATERIALIZED VIEW v SUSPEND; INSERT INTO t VALUES (1)").await;
+    cluster.sql(&format!("{STRICT}; ALTER MATERIALIZED VIEW v RESUME")).await;
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["10", "10"]);
+}

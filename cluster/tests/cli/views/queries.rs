@@ -56,9 +56,10 @@ async fn a_view_of_bounded_input_is_complete_until_it_is_refreshed() {
         "CREATE MATERIALIZED VIEW sums (k, total) AS SELECT k, SUM(n) FROM 'in.csv' GROUP BY k";
     let ran = cluster.attempt(create).await;
     assert!(ran.stderr.contains("is complete and will not change"), "{}", ran.stderr);
-    let first = "CREATE TABLE t (n INT); CREATE MATERIALIZED VIEW first AS SELECT n FROM t LIMIT 2";
-    let ran = cluster.attempt(&format!("{first}; DROP MATERIALIZED VIEW first")).await;
+    let first = "CREATE TABLE t (n INT) WITH ('connector' = 'http'); CREATE MATERIALIZED VIEW first AS SELECT n FROM t LIMIT 2";
+    let ran = cluster.attempt(first).await;
     assert!(ran.stderr.contains("stops changing when it reaches its LIMIT"), "{}", ran.stderr);
+    cluster.sql("DROP MATERIALIZED VIEW first").await;
     assert_eq!(cluster.sql("SELECT k, total FROM sums").await, ["a,3", "b,5"]);
     assert_eq!(cluster.sql("SELECT state FROM rainstorm.materialized_views").await, ["complete"]);
     cluster.write("in.csv", "k,n\nc,7\n");

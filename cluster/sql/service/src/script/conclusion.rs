@@ -30,17 +30,24 @@ impl ScriptRun {
         }
     }
 
+    fn log_failure(&self, error: &str, state: &str) {
+        // The reconciler of a view warns once, and not at each retry.
+        if !self.is_view {
+            tracing::error!(job_id = self.name, error, "script {state}");
+        }
+    }
+
     /// Records how a script without a client has stopped.
     pub(crate) async fn conclude(&self, result: Result<(), Stop>) {
         let (jobs, name) = (&self.scripts.jobs, self.name.as_str());
         let is_suspended = self.is_resumed && !jobs.has_failed(name) || jobs.has_suspended(name);
         match result {
             Err(Stop::Failed(failed)) if is_suspended => {
-                tracing::error!(job_id = name, error = failed.message, "script suspended");
+                self.log_failure(&failed.message, "suspended");
                 return jobs.suspend(name, &failed.message);
             }
             Err(Stop::Failed(failed)) => {
-                tracing::error!(job_id = name, error = failed.message, "script failed");
+                self.log_failure(&failed.message, "failed");
                 jobs.fail_inherited(name, &failed.message);
             }
             Err(Stop::Cancelled(job)) => {

@@ -11,7 +11,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::filesystem::feed::is_following;
 use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads};
-use rainstorm_engine::graph::{JobGraph, SourceSpec};
+use rainstorm_engine::graph::{JobGraph, OperatorNode, OperatorSpec, SourceSpec};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::script::{Step, ViewAction, ViewStep};
@@ -30,11 +30,19 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct StoppedFollowers(Mutex<BTreeMap<(String, u64), Vec<Followed>>>);
 
+type Options = BTreeMap<String, String>;
+
+/// A job that prevents a statement, and what to do about it.
+struct Follower {
+    job: String,
+    remedy: String,
+}
+
 /// A table in the checkpoint of a stopped script.
 #[derive(Debug, Clone)]
 enum Followed {
     /// The options of a table whose definition the script has kept.
-    Defined(BTreeMap<String, String>),
+    Defined(Options),
     /// The name of any other table.
     Named(String),
 }
@@ -79,6 +87,17 @@ impl Scripts {
                 && let Some(view) = before.exact_table(name)
                 && let Some(record) = view.materialization()
             {
+                if let Some(view) = view.managed()
+                    && let Some(follower) = self.follower_of(&view).await?.filter(|_| !removes_jobs)
+                {
+                    return Err(Error::Invalid(format!(
+                        "cannot update or delete rows of '{}': materialized view '{name}' must be \
+                         rebuilt for that, but {} follows its present rows; {}",
+                        names.join("', '"),
+                        follower.job,
+                        follower.remedy
+                    )));
+                }
                 let lost = self.lost_history(view, &record, before).await;
                 if let Some(lost) = lost.unwrap_or_else(|error| Some(error.to_string())) {
                     return Err(Error::Invalid(format!(
@@ -99,22 +118,30 @@ impl Scripts {
         if !table.key.is_empty() {
             return Ok(());
         }
-        let refused = |job: String, remedy: String| {
-            Err(Error::Invalid(format!(
-                "cannot update or delete rows of '{}': {job} follows the table, and can read only \
-                 insertions from a table without a PRIMARY KEY; {remedy}",
-                table.name
-            )))
-        };
-        let (running, mut stopped) = self.jobs.unfinished();
-        for job in running.iter().filter(|job| !self.views.has_job(&job.script)) {
-            if job.graph().is_some_and(|graph| follows(&graph, table)) {
-                return refused(
-                    format!("job {}", job.id.as_str()),
-                    "stop that job first".to_owned(),
-                );
-            }
+        let Some(Follower { job, remedy }) = self.follower_of(table).await? else { return Ok(()) };
+        Err(Error::Invalid(format!(
+            "cannot update or delete rows of '{}': {job} follows the table, and can read only \
+             insertions from a table without a PRIMARY KEY; {remedy}",
+            table.name
+        )))
+    }
+
+    /// Returns the running jobs, other than those of views, that follow the files of a table.
+    pub(in crate::script) fn running_followers(&self, table: &Options) -> Vec<String> {
+        let mut running = self.jobs.unfinished().0;
+        running.retain(|job| {
+            !self.views.has_job(&job.script) && job.graph().is_some_and(|it| follows(&it, table))
+        });
+        running.iter().map(|job| job.id.as_str().to_owned()).collect()
+    }
+
+    /// Returns a job that follows the files of a table, or will when it is restored.
+    async fn follower_of(&self, table: &Definition) -> Result<Option<Follower>> {
+        if let Some(job) = self.running_followers(&table.options).first() {
+            let remedy = "stop that job first, and remove it with DROP JOB".to_owned();
+            return Ok(Some(Follower { job: format!("job {job}"), remedy }));
         }
+        let mut stopped = self.jobs.unfinished().1;
         stopped.retain(|(name, _)| !self.views.has_job(name));
         lock(&self.stopped_followers.0).retain(|run, _| stopped.contains(run));
         for run in stopped {
@@ -126,11 +153,11 @@ impl Scripts {
             let tables = self.followed_by(&run.0).await?;
             if is_follower(&tables) {
                 let remedy = format!("remove its checkpoints with DROP JOB '{}'", run.0);
-                return refused(format!("the stopped job {}", run.0), remedy);
+                return Ok(Some(Follower { job: format!("the stopped job {}", run.0), remedy }));
             }
             lock(&self.stopped_followers.0).insert(run, tables);
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns the tables whose files the latest checkpoints of a script follow.
@@ -158,15 +185,40 @@ impl Scripts {
     }
 }
 
+impl Scripts {
+    /// Tells a statement if the view that it has rebuilt looks up the present rows of a table.
+    async fn warn_of_lookups(
+        &self,
+        view: &str,
+        catalog: &Catalog,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let record = catalog.exact_table(view).and_then(|view| view.materialization());
+        let graph = record.and_then(|record| self.views.graph_of(&record));
+        let is_lookup = |node: &OperatorNode| {
+            matches!(node.spec, OperatorSpec::LookupJoin(_) | OperatorSpec::ExternalLookupJoin(_))
+        };
+        let mut stages = graph.iter().flat_map(|graph| &graph.stages);
+        if !stages.any(|stage| stage.looks_up_changes() || stage.chain.iter().any(is_lookup)) {
+            return Ok(());
+        }
+        let warning = format!(
+            "materialized view '{view}' has been rebuilt, so its lookup join has given all rows the \
+             present values of its table"
+        );
+        send(events, Event::Warning(warning)).await
+    }
+}
+
 /// Returns whether a job follows the files of a table.
-fn follows(graph: &JobGraph, table: &Definition) -> bool {
+fn follows(graph: &JobGraph, table: &Options) -> bool {
     let is_ticked = |source: &SourceSpec| {
         let mark = ManagedScan::of(&source.options).ok().flatten();
         mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
     };
     graph.stages.iter().filter_map(|stage| stage.source.as_ref()).any(|source| {
         source.options.contains_key(MONITOR_INTERVAL)
-            && overlap(&source.options, &table.options)
+            && overlap(&source.options, table)
             && !is_ticked(source)
     })
 }
@@ -191,7 +243,7 @@ impl ScriptRun {
             let record =
                 snapshot.catalog.exact_table(&step.name).and_then(|it| it.materialization());
             if !record.is_some_and(|it| it.id == step.id && it.served < Some(build)) {
-                return Ok(());
+                return scripts.warn_of_lookups(&step.name, &snapshot.catalog, events).await;
             }
             if !scripts.is_out_of_service(&step.name, &snapshot.catalog, self.reader().floor.get())
             {

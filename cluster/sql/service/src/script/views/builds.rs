@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
 use rainstorm_planner::catalog::{Materialization, Relation, TableDefinition};
 use rainstorm_timeline::Timestamp;
@@ -117,6 +118,11 @@ pub(super) fn view_id(build: &str) -> &str {
 }
 
 impl Views {
+    /// Returns the graph of a view's newest job.
+    pub(in crate::script) fn graph_of(&self, record: &Materialization) -> Option<Arc<JobGraph>> {
+        self.newest(record)?.job()?.graph()
+    }
+
     /// Returns whether every view is known to be on the timeline.
     pub(in crate::script) fn have_moved(&self) -> bool {
         self.have_moved.load(Ordering::Acquire)

@@ -81,7 +81,8 @@ impl Scripts {
         }
         let outside = |table: &TableDefinition| {
             let url = table.options.get("path").filter(|_| table.is_materialized_view())?;
-            let build = self.views.build(url.rsplit('/').next()?);
+            // A build that will be replaced does not move, and its readers wait for the next one.
+            let build = self.views.newest(&table.materialization()?);
             let report = build.map(|build| build.report()).unwrap_or_default();
             (!timeline.is_view(url) && report != Report::Complete).then_some(report)
         };

@@ -17,6 +17,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use serde::{Deserialize, Serialize};
 
 use super::builds::url_of;
+use super::warnings::Lineage;
 use super::{job_of, sources_of};
 use crate::events::Stop;
 use crate::script::Scripts;
@@ -92,6 +93,10 @@ pub(in crate::script) struct Removal {
     view: Option<String>,
     /// The views that follow the tables in those directories.
     followers: Vec<Follower>,
+    /// Whether it removes whole files, for which a following job gets no retractions.
+    removes_files: bool,
+    /// The warnings about such jobs.
+    warnings: Vec<String>,
 }
 
 /// A view that follows a table from which a step may remove rows.
@@ -122,6 +127,7 @@ impl Removal {
                 if !matches!(operation, Maintenance::ShowPartitions(_) | Maintenance::Compact) =>
             {
                 removal.paths.extend(path(sink, false));
+                removal.removes_files = *operation != Maintenance::Repair;
             }
             Step::View(step)
                 if matches!(step.action, ViewAction::Build(2..)) && !step.is_implied =>
@@ -205,10 +211,11 @@ impl Scripts {
 
     /// Notes the state of the followed tables from which a step is about to remove rows.
     pub(in crate::script) async fn before_removal(&self, removal: &mut Removal) -> Result<()> {
-        if removal.paths.is_empty() {
+        if removal.paths.is_empty() && removal.view.is_none() {
             return Ok(());
         }
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        removal.warnings = self.warnings_about_jobs(removal, catalog);
         let timeline = self.runner.timeline().timeline().await?;
         let views: Vec<_> = catalog.materialized_views().collect();
         for (view, record) in views {
@@ -231,6 +238,30 @@ impl Scripts {
         Ok(())
     }
 
+    /// Returns a warning for each running job that will not see what a step does.
+    fn warnings_about_jobs(&self, removal: &Removal, catalog: &Catalog) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for path in removal.paths.iter().filter(|_| removal.removes_files) {
+            let jobs = self.running_followers(&[("path".to_owned(), path.clone())].into());
+            warnings.extend(jobs.into_iter().map(|job| {
+                format!("job {job} follows the table, and gets no retractions for the removed rows")
+            }));
+        }
+        let Some(refreshed) = &removal.view else { return warnings };
+        for (view, _) in catalog.materialized_views() {
+            if Lineage::of(catalog, &view.name).names().any(|name| name == refreshed) {
+                warnings.extend(self.running_followers(&view.options).into_iter().map(|job| {
+                    format!(
+                        "job {job} follows the former rows of materialized view '{}', and gets no \
+                         further changes; start it again from the beginning",
+                        view.name
+                    )
+                }));
+            }
+        }
+        warnings
+    }
+
     /// Returns whether a view cannot follow what a step has done to its table.
     async fn is_cut_off(&self, follower: &Follower, catalog: &Catalog) -> Result<bool> {
         let Follower { url, table, last_removal, .. } = follower;
@@ -247,7 +278,7 @@ impl Scripts {
     pub(in crate::script) async fn after_removal(&self, removal: Removal) -> Result<Vec<String>> {
         // Each relation that has lost rows, and the follower that this affects unless it affects all.
         let mut changed = Vec::from_iter(removal.view.map(|view| (view, None)));
-        let mut warnings = Vec::new();
+        let mut warnings = removal.warnings;
         if changed.is_empty() && removal.followers.is_empty() {
             return Ok(warnings);
         }

@@ -8,7 +8,7 @@ use object_store::path::Path;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
-use rainstorm_planner::catalog::Materialization;
+use rainstorm_planner::catalog::{Materialization, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 
@@ -38,7 +38,11 @@ impl ScriptRun {
         let work = async {
             let done = scripts.views.stopped.run_until_cancelled(scripts.apply(step, events)).await;
             let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
-            done.ok_or_else(resigned)?
+            done.ok_or_else(resigned)??;
+            if step.action == ViewAction::Resume {
+                Box::pin(self.await_writes(&step.name)).await?;
+            }
+            Ok(())
         };
         let listing = Listing {
             name: None,
@@ -49,6 +53,23 @@ impl ScriptRun {
         };
         let work = scripts.statements.with_timeout(timeout, work);
         scripts.statements.supervise(listing, events, work).await
+    }
+
+    /// Waits, for as long as a query would, until a view has the writes that it has missed. Its readers
+    /// are no longer warned that it is suspended.
+    async fn await_writes(&self, name: &str) -> Result<(), Stop> {
+        let (scripts, mut reader) = (&self.scripts, self.reader());
+        let catalog = &scripts.planner.catalog.snapshot().await?.catalog;
+        let is_served = |view: &&Arc<_>| {
+            TableDefinition::materialization(view).is_some_and(|it| it.served.is_some())
+        };
+        let view = catalog.exact_table(name).filter(is_served).and_then(|view| view.managed());
+        let Some((view, timeline)) = view.zip(scripts.runner.timeline().if_open()) else {
+            return Ok(());
+        };
+        reader.floor.raise(timeline.now());
+        reader.settings.fails_if_behind = false;
+        scripts.read(&timeline, &[view], &reader, false).await.map(drop)
     }
 }
 
