@@ -74,6 +74,11 @@ def run(page, sql):
     page.keyboard.press("Control+Enter")
 
 
+def explain(page, sql):
+    write(page, sql)
+    page.get_by_role("button", name="Explain").click()
+
+
 def rows(page, table):
     return page.get_by_role("table", name=table).locator("tbody tr")
 
@@ -84,6 +89,57 @@ def download(page, button):
     return started.value.path().read_text("utf-8-sig")
 
 
+def check_that_explain_changes_nothing(api, page):
+    plan, alert = page.get_by_label("Plan"), page.get_by_role("alert")
+    explain(page, "SELECT * FROM acc; DELETE FROM acc;")
+    expect(plan).to_contain_text("== write ==")
+    for number, tricky in enumerate(
+        ["';'", "'\\'", "$a$'$$;$a$", '1 AS "\';"', "1 AS `';`", "1 -- ';\n", "1 /* /* '; */"]
+    ):
+        explain(page, f"SELECT {tricky}; DELETE FROM acc; SELECT n AS c{number} FROM acc; -- end")
+        expect(plan).to_contain_text(f"c{number}")
+    explain(
+        page,
+        """SET 'execution.runtime-mode' = 'batch';
+        CREATE TEMPORARY TABLE sink (n INT, m AS n + 1) WITH ('connector' = 'blackhole');
+        create temporary view v as select n from acc;
+        BEGIN STATEMENT SET; INSERT INTO shops VALUES ('x'); INSERT INTO sink VALUES (9); END;
+        DELETE FROM acc; INSERT INTO sink SELECT n + 42 FROM v""",
+    )
+    expect(plan).to_contain_text("42")
+    for sql, error in [
+        ("SELECT 1; DROP TABLE acc CASCADE", "EXPLAIN DROP is not supported"),
+        ("ANALYZE INSERT INTO acc VALUES (7, 7)", "ANALYZE is not supported"),
+        ("CREATE TEMPORARY TABLE c AS SELECT 1 AS n", "EXPLAIN CREATE is not supported"),
+        ("EXPLAIN ANALYZE INSERT INTO acc VALUES (7, 7)", "EXPLAIN EXPLAIN is not supported"),
+        ("SELECT 1;\nSELECT '😀'; SELECT nope FROM acc", "line 2, column 20"),
+    ]:
+        explain(page, sql)
+        expect(alert).to_contain_text(error)
+    expect(page.locator(".cm-lintRange-error")).to_have_text("nope")
+    expect(alert).not_to_contain_text("taken effect")
+    assert api.sql("SELECT * FROM acc") == [[1, 1]]
+    assert api.sql("SELECT * FROM shops") == [["south"]]
+
+
+def check_that_a_tab_sees_its_writes(page):
+    alert = page.get_by_role("alert")
+    run(page, "UPDATE acc SET n = 5")
+    expect(page.get_by_text("UPDATE 1")).to_be_visible()
+    run(page, "SELECT * FROM total")
+    expect(rows(page, "Result")).to_have_text(["5"])
+
+    page.evaluate("sessionStorage.setItem('rainstorm.timestamp', Number.MAX_SAFE_INTEGER)")
+    run(page, "SELECT n + 1 FROM acc")
+    expect(alert).to_contain_text("another cluster")
+    expect(alert).not_to_contain_text("taken effect")
+    run(page, "SELECT n + 1 FROM acc")
+    expect(rows(page, "Result")).to_have_text(["6"])
+
+    run(page, "INSERT INTO acc VALUES (31, 1); INSERT INTO acc VALUES (31, 1)")
+    expect(alert).to_contain_text(re.compile("duplicate key.*may have taken effect"))
+
+
 def test_the_editor_completes_explains_and_follows_queries(demo, page):
     page.goto(demo.url)
     expect(page.get_by_role("link", name="revenue_by_product")).to_be_visible()
@@ -91,6 +147,9 @@ def test_the_editor_completes_explains_and_follows_queries(demo, page):
     page.keyboard.type("revenue_by_p")
     expect(page.get_by_role("option").first).to_have_text("revenue_by_product")
     picture(page, "completion")
+    write(page, "DELETE FROM t WHERE a = 1 ")
+    page.keyboard.type("returni")
+    expect(page.get_by_role("option").first).to_have_text("RETURNING")
     run(page, "SELECT '😀',\n  '😀', nope FROM sales")
     expect(page.locator(".cm-lintRange-error")).to_have_text("nope")
     expect(page.get_by_role("alert")).to_contain_text("line 2, column 8")
@@ -237,7 +296,7 @@ def test_a_window_that_does_not_fire_names_its_quiet_partition(rainstorm, broker
     picture(page, "held")
 
 
-def test_a_stale_view_is_shown_as_a_warning(rainstorm, page):
+def test_writes_keys_and_a_stale_view_are_shown(rainstorm, page):
     rainstorm.start_cluster()
     api = Api.of(rainstorm)
     api.sql("""CREATE TABLE t (n INT) WITH ('connector' = 'http', 'retention' = '1 s');
@@ -250,6 +309,16 @@ def test_a_stale_view_is_shown_as_a_warning(rainstorm, page):
     page.get_by_role("link", name="Tables").click()
     expect(rows(page, "Tables and views").locator(".badge.warn")).to_have_text("stale")
     picture(page, "stale")
+
+    api.sql("""CREATE TABLE acc (id INT PRIMARY KEY, n INT); INSERT INTO acc VALUES (1, 1);
+        CREATE MATERIALIZED VIEW total FRESHNESS = INTERVAL '1' HOUR AS SELECT SUM(n) FROM acc""")
+    rows(page, "Tables and views").get_by_role("link", name="acc", exact=True).click()
+    expect(rows(page, "Columns").locator("td")).to_have_text(
+        ["id", "INT", "no", "primary", "n", "INT", "yes", ""]
+    )
+    page.get_by_role("link", name="SQL", exact=True).click()
+    check_that_explain_changes_nothing(api, page)
+    check_that_a_tab_sees_its_writes(page)
 
 
 def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):

@@ -3,6 +3,7 @@
 export interface ErrorBody {
   code: string;
   message: string;
+  sql_state?: string;
   detail?: string;
   hint?: string;
   line?: number;

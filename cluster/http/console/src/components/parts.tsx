@@ -31,7 +31,13 @@ export function Panel(props: {
   );
 }
 
-export function Failure({ error }: { error?: ApiError }): JSX.Element | null {
+export function Failure({
+  error,
+  children,
+}: {
+  error?: ApiError;
+  children?: ComponentChildren;
+}): JSX.Element | null {
   if (!error) return null;
   const { message, detail, hint, line, column } = error.body;
   return (
@@ -45,6 +51,7 @@ export function Failure({ error }: { error?: ApiError }): JSX.Element | null {
       )}
       {detail && <div>{detail}</div>}
       {hint && <div>Hint: {hint}</div>}
+      {children}
     </div>
   );
 }

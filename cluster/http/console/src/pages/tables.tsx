@@ -92,7 +92,7 @@ function Definition({
 }: {
   relation: Relation;
 }): JSX.Element {
-  type Column = { name: string; type: string; null: boolean };
+  type Column = { name: string; type: string; null: "TRUE" | "FALSE"; key: string };
   const { data, error } = usePoll(
     (signal) => query<Column>(`DESCRIBE ${identifier(name)}`, { signal }),
     [name],
@@ -117,7 +117,8 @@ function Definition({
         columns={[
           ["Column", (it) => it.name],
           ["Type", (it) => it.type],
-          ["Nullable", (it) => (it.null ? "yes" : "no")],
+          ["Nullable", (it) => (it.null === "TRUE" ? "yes" : "no")],
+          ["Key", (it) => (it.key ? "primary" : "")],
         ]}
       />
     </Panel>

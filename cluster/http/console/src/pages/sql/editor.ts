@@ -28,13 +28,13 @@ export interface Names {
   functions: string[];
 }
 
-const KEYWORDS = `add after all alter analyze and array as asc asof between by case cast comment create cross current
-  define desc describe descriptor distinct drop else end enforced except exists explain false filter first following for
-  freshness from full function group having if in inner insert intersect interval into is job jobs join key last lateral
-  left like limit match_recognize materialized measures metadata not null nulls of offset on or order outer over
-  overwrite partition partitioned pattern preceding primary range replace right row rows second minute hour day select
-  set show stop subscribe system_time table tables temporary then true truncate unbounded union unnest using values view
-  views watermark when where window with within`;
+const KEYWORDS = `add after all alter analyze and array as asc asof between by case cast comment conflict create cross
+  current default define delete desc describe descriptor distinct drop else end enforced except exists explain false
+  filter first flush following for freshness from full function group having if in index inner insert intersect interval
+  into is job jobs join key last lateral left like limit match_recognize materialized measures metadata not null nulls
+  of offset on or order outer over overwrite partition partitioned pattern preceding primary range replace returning
+  right row rows second minute hour day select set show stop subscribe system_time table tables temporary then true
+  truncate unbounded union unnest update using values view views watermark when where window with within`;
 const TYPES =
   "bigint boolean bytes date decimal double float int map smallint string time timestamp timestamp_ltz tinyint varchar";
 const DIALECT = SQLDialect.define({

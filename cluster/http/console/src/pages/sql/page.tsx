@@ -14,7 +14,6 @@ import { type Run, useRunner } from "./run";
 
 /** The text is kept for the tab only, because it may have passwords. */
 const TEXT_KEY = "rainstorm.sql";
-const EXPLAIN = "EXPLAIN\n";
 
 async function loadNames(signal: AbortSignal): Promise<Names> {
   type Relation = { schema_name: string; name: string; columns: { name: string }[] };
@@ -38,11 +37,7 @@ export function SqlPage({ given }: { given: string | null }): JSX.Element {
   const { data: names } = usePoll(loadNames, [catalogVersion], { intervalMs: null });
   const execute = async (isPlan: boolean): Promise<void> => {
     editor.current?.mark();
-    const { error, notes } = await start(
-      (isPlan ? EXPLAIN : "") + editor.current?.statements(),
-      isPlan,
-    );
-    if (isPlan && error?.body.line) error.body.line -= 1;
+    const { error, notes } = await start(editor.current?.statements() ?? "", isPlan);
     editor.current?.mark(error?.body);
     if (notes.some((note) => !note.isWarning)) setCatalogVersion((version) => version + 1);
   };
@@ -89,7 +84,8 @@ function Suggestions({ names }: { names?: Names }): JSX.Element | null {
   );
 }
 
-function Outcome({ run: { state, result, notes, error, isPlan } }: { run: Run }): JSX.Element {
+function Outcome({ run }: { run: Run }): JSX.Element {
+  const { state, result, notes, error, isPlan, statementCount } = run;
   const [view, setView] = useState("Table");
   const rows = result?.rows() ?? [];
   const View = view === "Chart" ? ResultChart : ResultTable;
@@ -102,7 +98,11 @@ function Outcome({ run: { state, result, notes, error, isPlan } }: { run: Run })
         : ", newest first";
   return (
     <>
-      <Failure error={error} />
+      <Failure error={error}>
+        {!isPlan && statementCount > 1 && (
+          <div>Any statements before the one that failed may have taken effect.</div>
+        )}
+      </Failure>
       {notes.map(({ isWarning, text }) => (
         <div class={isWarning ? "notice warn" : "notice"}>{text}</div>
       ))}

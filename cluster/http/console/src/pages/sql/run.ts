@@ -3,13 +3,16 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, toApiError } from "../../api/client";
 import { follow } from "../../api/stream";
+import { explain } from "./explain";
 import { Result } from "./result";
+import { split } from "./statements";
 
 const RENDER_INTERVAL_MS = 200;
 const NOTES_MAX = 50;
 
 export interface Run {
   isPlan: boolean;
+  statementCount: number;
   state: "running" | "finished" | "stopped" | "failed";
   result?: Result;
   notes: { isWarning: boolean; text: string }[];
@@ -30,7 +33,8 @@ export function useRunner(): Runner {
   const start = async (sql: string, isPlan: boolean): Promise<Run> => {
     stop();
     const controller = (current.current = new AbortController());
-    const run: Run = { isPlan, state: "running", notes: [] };
+    const explained = isPlan ? explain(sql) : undefined;
+    const run: Run = { isPlan, statementCount: split(sql).length, state: "running", notes: [] };
     let timer: number | undefined;
     const render = (): void => {
       timer = undefined;
@@ -38,7 +42,7 @@ export function useRunner(): Runner {
     };
     render();
     try {
-      for await (const { name, data } of follow(sql, controller.signal)) {
+      for await (const { name, data } of follow(explained?.sql ?? sql, controller.signal)) {
         if (name === "columns") run.result = new Result(data);
         else if (name === "rows") run.result?.add(data);
         else
@@ -53,6 +57,7 @@ export function useRunner(): Runner {
     } catch (error) {
       run.state = controller.signal.aborted ? "stopped" : "failed";
       if (run.state === "failed") run.error = toApiError(error);
+      if (run.error) explained?.relocate(run.error.body);
     }
     render();
     return run;
