@@ -13,7 +13,7 @@ use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::exchange::wire::wire;
+use super::exchange::wire::wire_groups;
 use super::{
     ClientSink, KnownSplits, LocalSources, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
     run_with, share_splits,
@@ -54,7 +54,7 @@ pub async fn run_local_to(
     let mut tasks = JoinSet::new();
     // Dropping a command sender would cancel its task.
     let commands = Arc::new(Mutex::new(Commands::new(Arc::clone(&graph))));
-    for (id, channels) in wire(&graph, |_| true, |_, _| {}) {
+    for (id, channels) in wire_groups(&graph, |_| true, |_| (), |_, _| {}) {
         let (sender, receiver) = mpsc::unbounded_channel();
         lock(&commands).senders.insert(id, sender);
         let task = Task {

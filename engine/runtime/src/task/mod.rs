@@ -36,8 +36,10 @@ use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Resul
 use tokio::sync::mpsc;
 
 use crate::state::{StateTable, TaskSnapshot};
-pub use exchange::channel::{Receiver, Sender, channel};
-pub use exchange::wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
+pub use exchange::channel::{Packet, Receiver, Sender, channel};
+pub use exchange::wire::{
+    CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire, wire_groups,
+};
 pub use local::{run_local, run_local_to};
 pub use metrics::TaskMetrics;
 pub use metrics::meter::{Flow, Meter};
@@ -81,13 +83,13 @@ pub struct InputChannel {
     pub receiver: Receiver,
 }
 
-/// An output edge of a task: the sending ends of its channels, one per receiving subtask. With
-/// forward partitioning there is exactly one.
+/// An output edge of a task: the sending ends of its channels, which together reach every receiving
+/// subtask. With forward partitioning there is exactly one.
 #[derive(Debug)]
 pub struct OutputChannels {
     /// Index of the edge in [`JobGraph::edges`].
     pub edge: usize,
-    /// The sending ends, by receiving subtask.
+    /// The sending ends, in the order of their first receiving subtasks.
     pub senders: Vec<Sender>,
 }
 

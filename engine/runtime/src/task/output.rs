@@ -133,12 +133,12 @@ impl TaskOutput {
         }
     }
 
-    pub(crate) async fn watermark(&mut self, watermark: Watermark, now: Instant) -> Result<()> {
+    pub(crate) async fn watermark(&mut self, watermark: Watermark) -> Result<()> {
         if let Self::Table(table) = self {
             table.rise(watermark);
         }
         for edge in self.edges() {
-            edge.watermark(watermark, now).await?;
+            edge.watermark(watermark).await?;
         }
         Ok(())
     }

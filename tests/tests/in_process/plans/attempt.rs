@@ -41,7 +41,7 @@ impl Attempt {
         let disk = Arc::clone(SpillDisk::global());
         let memory = Arc::new(MemoryBudget::new(1 << 30).spilling_early(spill_bytes, disk));
         let mut subtasks = Vec::new();
-        for (id, channels) in task::wire(graph, |_| true, |_, _| {}) {
+        for (id, channels) in task::wire_groups(graph, |_| true, |_| (), |_, _| {}) {
             let ((commands, orders), (reports, events)) =
                 (unbounded_channel(), unbounded_channel());
             let task = Task {

@@ -1,5 +1,6 @@
 //! Divides a batch among the receivers of a hash-partitioned edge.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
@@ -8,11 +9,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::by_key::TRUNCATION;
 use rainstorm_core::hash::{hash_columns, key_group, subtask_of};
 
-use super::gather::{LARGE_BATCH_ROWS, detach};
-
-/// A part below this fraction of the average is copied. In a slow receiver's queue, many such
-/// parts would each retain a whole batch.
-const TINY_DIVISOR: usize = 4;
+use super::gather::{LARGE_BATCH_ROWS, SharedRows};
 
 pub(super) struct Scatter {
     keys: Vec<usize>,
@@ -25,47 +22,57 @@ pub(super) struct Scatter {
     indices: Vec<Vec<u32>>,
 }
 
+/// A batch, and the rows of it that each receiver gets.
+pub(super) type Divided = (Arc<SharedRows>, Vec<Range<usize>>);
+
 impl Scatter {
-    pub(super) fn new(keys: &[usize], receivers: usize, groups: u16, sends_hashes: bool) -> Self {
+    /// `subtasks` has the subtask of each receiver.
+    pub(super) fn new(keys: &[usize], subtasks: &[usize], groups: u16, sends_hashes: bool) -> Self {
+        let mut receivers = vec![0; subtasks.len()];
+        for (receiver, subtask) in (0..).zip(subtasks) {
+            receivers[*subtask] = receiver;
+        }
+        let owner = |group| receivers[subtask_of(group, subtasks.len(), groups)];
         Self {
             keys: keys.to_vec(),
             sends_hashes,
-            owners: (0..groups).map(|group| subtask_of(group, receivers, groups) as u16).collect(),
+            owners: (0..groups).map(owner).collect(),
             hashes: Vec::new(),
-            indices: vec![Vec::new(); receivers],
+            indices: vec![Vec::new(); subtasks.len()],
         }
     }
 
-    /// Returns the non-empty parts of a batch, each with its receiver. Small parts are slices of one
-    /// copy, because copying has a cost for each part and column.
-    pub(super) fn divide(&mut self, batch: &Batch) -> Result<Vec<(usize, Batch)>> {
-        if self.keys.is_empty() {
-            return Ok(vec![(0, batch.clone())]);
-        }
+    /// Copies each large part of a batch, and all small parts together, because copying has a cost for
+    /// each part and column.
+    pub(super) fn divide(&mut self, batch: &Batch) -> Result<Vec<Divided>> {
         self.assign(batch)?;
-        let is_small = |rows: &&Vec<u32>| rows.len() < LARGE_BATCH_ROWS.min(batch.num_rows());
-        let small: Vec<u32> = self.indices.iter().filter(is_small).flatten().copied().collect();
-        let shared = if small.is_empty() { batch.clone() } else { batch.take(&small.into())? };
-        let (mut parts, mut first) = (Vec::with_capacity(self.indices.len()), 0);
-        for (receiver, rows) in self.indices.iter().enumerate().filter(|it| !it.1.is_empty()) {
-            let mut part = if is_small(&rows) {
-                first += rows.len();
-                shared.slice(first - rows.len(), rows.len())
-            } else if rows.len() == batch.num_rows() {
-                batch.clone()
-            } else {
-                batch.take(&UInt32Array::from(rows.clone()))?
-            };
-            if rows.len() * self.indices.len() * TINY_DIVISOR < batch.num_rows() {
-                part = detach(part)?;
+        let nothing = vec![0..0; self.indices.len()];
+        let (mut divided, mut small, mut ranges) = (Vec::new(), Vec::new(), nothing.clone());
+        for (receiver, rows) in self.indices.iter().enumerate() {
+            if rows.len() < LARGE_BATCH_ROWS.min(batch.num_rows()) {
+                ranges[receiver] = small.len()..small.len() + rows.len();
+                small.extend_from_slice(rows);
+                continue;
             }
-            if self.sends_hashes {
-                let hashes: Vec<_> = rows.iter().map(|row| self.hashes[*row as usize]).collect();
-                part = part.with_hashes(&self.keys, hashes.into());
-            }
-            parts.push((receiver, part));
+            let mut own = nothing.clone();
+            own[receiver] = 0..rows.len();
+            let is_whole = rows.len() == batch.num_rows();
+            divided.push((self.take(batch, rows.clone(), is_whole)?, own));
         }
-        Ok(parts)
+        if !small.is_empty() {
+            divided.push((self.take(batch, small, false)?, ranges));
+        }
+        Ok(divided)
+    }
+
+    fn take(&self, batch: &Batch, rows: Vec<u32>, is_whole: bool) -> Result<Arc<SharedRows>> {
+        let hashes = rows.iter().map(|row| self.hashes[*row as usize]);
+        let hashes = self.sends_hashes.then(|| hashes.collect::<Vec<_>>());
+        let part = if is_whole { batch.clone() } else { batch.take(&UInt32Array::from(rows))? };
+        Ok(SharedRows::new(match hashes {
+            Some(hashes) => part.with_hashes(&self.keys, hashes.into()),
+            None => part,
+        }))
     }
 
     fn assign(&mut self, batch: &Batch) -> Result<()> {

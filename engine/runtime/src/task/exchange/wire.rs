@@ -1,15 +1,19 @@
 //! Creates the channels between the subtasks of a job graph.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use rainstorm_core::StageId;
 use rainstorm_core::graph::{Edge, JobGraph, Partitioning};
 use rainstorm_core::memory::ProcessBudget;
 
-use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId, channel};
+use super::channel::Channel;
+use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId};
 
-/// The largest capacity of a channel in bytes, beyond which its sender waits.
+/// The largest capacity of a channel between two subtasks in bytes, beyond which its sender waits.
 pub const CHANNEL_BYTES: usize = 4 << 20;
+/// A channel of several subtasks may be this many times as large.
+const SHARED_CAPACITY_FACTOR: usize = 4;
 const CHANNEL_BYTES_MIN: usize = 64 << 10;
 /// The channels of a job take about this fraction of its memory, at most.
 const MEMORY_DIVISOR: usize = 16;
@@ -51,29 +55,55 @@ pub fn channels_of(graph: &JobGraph, edge: usize) -> impl Iterator<Item = Channe
 pub fn wire(
     graph: &JobGraph,
     is_here: impl Fn(TaskId) -> bool,
+    remote: impl FnMut(ChannelId, RemoteEnd),
+) -> BTreeMap<TaskId, TaskChannels> {
+    wire_groups(graph, is_here, |task| task, remote)
+}
+
+/// Like [`wire`], but the subtasks of a group, such as those of a worker, share their channels. A
+/// channel is named after its first subtasks.
+#[doc(hidden)]
+pub fn wire_groups<G: Ord>(
+    graph: &JobGraph,
+    is_here: impl Fn(TaskId) -> bool,
+    group_of: impl Fn(TaskId) -> G,
     mut remote: impl FnMut(ChannelId, RemoteEnd),
 ) -> BTreeMap<TaskId, TaskChannels> {
     let mut tasks = here(graph, &is_here);
-    let capacity_bytes = channel_capacity(graph, &is_here);
+    let mut channels = Vec::new();
     for (index, edge) in graph.edges.iter().enumerate() {
-        for id in channels_of(graph, index) {
-            let from = TaskId { stage: edge.from, subtask: id.from };
-            let to = TaskId { stage: edge.to, subtask: id.to };
-            let (sends, receives) = (is_here(from), is_here(to));
-            if !sends && !receives {
-                continue;
+        let is_forward = edge.partitioning == Partitioning::Forward;
+        let [senders, receivers] = [edge.from, edge.to].map(|stage| {
+            let all = (0..graph.stage(stage).parallelism).map(|subtask| TaskId { stage, subtask });
+            if is_forward { groups(all, |task| task) } else { groups(all, &group_of) }
+        });
+        for (number, from) in senders.iter().enumerate() {
+            let all = if is_forward { &receivers[number..=number] } else { &receivers[..] };
+            let local = all.iter().filter(|to| is_here(from[0]) || is_here(to[0]));
+            channels.extend(local.map(|to| (index, Rc::clone(from), Rc::clone(to))));
+        }
+    }
+    // Under backpressure all channels are full, and cannot spill.
+    let limit = graph.settings.memory_budget_bytes.min(ProcessBudget::global().limit_bytes());
+    let share = limit / MEMORY_DIVISOR / channels.len().max(1);
+    for (edge, from, to) in channels {
+        let id = ChannelId { edge, from: from[0].subtask, to: to[0].subtask };
+        let largest = CHANNEL_BYTES * (from.len() * to.len()).min(SHARED_CAPACITY_FACTOR);
+        let capacity_bytes = share.clamp(CHANNEL_BYTES_MIN, largest);
+        let (sends, receives) = (is_here(from[0]), is_here(to[0]));
+        let subtasks: Vec<_> = to.iter().map(|task| task.subtask).collect();
+        let senders = if sends { from.len() } else { 1 };
+        let channel = Channel::new(senders, &subtasks, !receives, capacity_bytes);
+        for (index, task) in from[..senders].iter().enumerate() {
+            match tasks.get_mut(task) {
+                Some(task) => push_sender(task, edge, channel.sender(index)),
+                None => remote(id, RemoteEnd::Comes(channel.sender(index))),
             }
-            let (mut sender, mut receiver) = channel(capacity_bytes);
-            receiver.edge = Some(index);
-            if !receives {
-                sender.leave();
-            }
-            match tasks.get_mut(&from) {
-                Some(task) => push_sender(task, index, sender),
-                None => remote(id, RemoteEnd::Comes(sender)),
-            }
-            match tasks.get_mut(&to) {
-                Some(task) => task.inputs.push(InputChannel { port: edge.port, receiver }),
+        }
+        for (index, task) in to.iter().take(if receives { to.len() } else { 1 }).enumerate() {
+            let (port, receiver) = (graph.edges[edge].port, channel.receiver(index, Some(edge)));
+            match tasks.get_mut(task) {
+                Some(task) => task.inputs.push(InputChannel { port, receiver }),
                 None => remote(id, RemoteEnd::Leaves(receiver)),
             }
         }
@@ -81,19 +111,16 @@ pub fn wire(
     tasks
 }
 
-/// Returns the capacity of each channel. Under backpressure all of them are full, and cannot spill,
-/// so together they get only a part of the job's memory.
-fn channel_capacity(graph: &JobGraph, is_here: &impl Fn(TaskId) -> bool) -> usize {
-    let count = |(index, edge): (usize, &Edge)| {
-        let is_local = |id: &ChannelId| {
-            is_here(TaskId { stage: edge.from, subtask: id.from })
-                || is_here(TaskId { stage: edge.to, subtask: id.to })
-        };
-        channels_of(graph, index).filter(is_local).count()
-    };
-    let channels: usize = graph.edges.iter().enumerate().map(count).sum();
-    let limit = graph.settings.memory_budget_bytes.min(ProcessBudget::global().limit_bytes());
-    (limit / MEMORY_DIVISOR / channels.max(1)).clamp(CHANNEL_BYTES_MIN, CHANNEL_BYTES)
+/// Groups subtasks, in the order of the first of each group.
+fn groups<G: Ord>(
+    tasks: impl Iterator<Item = TaskId>,
+    group_of: impl Fn(TaskId) -> G,
+) -> Vec<Rc<[TaskId]>> {
+    let mut groups = BTreeMap::<G, Vec<TaskId>>::new();
+    tasks.for_each(|task| groups.entry(group_of(task)).or_default().push(task));
+    let mut groups: Vec<Rc<[TaskId]>> = groups.into_values().map(Rc::from).collect();
+    groups.sort();
+    groups
 }
 
 /// The end of a local task's channel that the network transport serves.

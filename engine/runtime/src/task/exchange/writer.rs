@@ -1,10 +1,10 @@
-//! Partitions a task's output among the receivers of an edge, and buffers it.
+//! Buffers a task's output, and partitions it among the receivers of an edge.
 //!
-//! Rows are coalesced per receiver into full batches. A smaller batch is sent
-//! if the receiver's queue is empty, after the buffer timeout, before a barrier and at the end. A
+//! Rows are coalesced into full batches before they are divided. A smaller batch is sent if the
+//! receivers have taken the earlier ones, after the buffer timeout, before a barrier and at the end. A
 //! watermark is sent after the rows that precede it, but does not itself flush them.
 
-use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
@@ -13,70 +13,71 @@ use rainstorm_core::graph::{ChangelogMode, Edge, Partitioning};
 use rainstorm_core::time::{Instant, Watermark};
 use rainstorm_core::{Epoch, Error, Result};
 
-use super::gather::{Gathered, detach};
-use super::scatter::Scatter;
+use super::gather::{Gathered, SharedRows, Slice, detach};
+use super::scatter::{Divided, Scatter};
 use crate::task::{Message, OutputChannels, Sender};
 
-/// One output edge of a task.
+/// A channel is charged at least its even share of a batch divided by this. Otherwise, many tiny parts
+/// in a slow channel would each retain a whole batch.
+const TINY_DIVISOR: usize = 4;
+
+/// One output edge of a task. Its receivers are numbered in the order of its channels.
 pub(crate) struct EdgeWriter {
     schema: SchemaRef,
     changelog: ChangelogMode,
-    is_broadcast: bool,
-    /// `None` unless rows are divided by their keys.
-    scatter: Option<Scatter>,
-    receivers: Vec<Receiver>,
-    /// The next receiver for round robin.
-    turn: usize,
+    route: Route,
+    channels: Vec<Sender>,
+    receivers: usize,
+    buffer: Gathered,
+    /// The last watermark that follows buffered rows.
+    watermark: Option<Watermark>,
+    /// When the oldest unsent row was buffered.
+    waiting_since: Option<Instant>,
 }
 
-struct Receiver {
-    sender: Sender,
-    buffer: Coalescer,
-    /// When the oldest unsent row or watermark was buffered.
-    waiting_since: Option<Instant>,
-    /// A watermark and the number of rows that have to be sent before it.
-    marked: Option<(Watermark, usize)>,
-    /// A later watermark than the marked one.
-    latest: Option<Watermark>,
+enum Route {
+    Hash(Scatter),
+    Broadcast,
+    /// With the next receiver.
+    RoundRobin(usize),
+    First,
 }
 
 impl EdgeWriter {
     /// With `wants_hashes`, hash-partitioned rows carry their hashes to receivers in this process.
     pub(crate) fn new(
         edge: &Edge,
-        channels: OutputChannels,
+        OutputChannels { senders: channels, .. }: OutputChannels,
         key_group_count: u16,
         wants_hashes: bool,
     ) -> Self {
-        let count = channels.senders.len();
-        let scatter = match &edge.partitioning {
-            Partitioning::Hash(keys) if count > 1 => {
-                Some(Scatter::new(keys, count, key_group_count, wants_hashes))
+        let mut subtasks: Vec<_> = channels.iter().flat_map(Sender::receivers).copied().collect();
+        if subtasks.len() == channels.len() {
+            // A channel that was made by hand does not know its subtask.
+            subtasks = (0..channels.len()).collect();
+        }
+        let route = match &edge.partitioning {
+            Partitioning::Hash(keys) if subtasks.len() > 1 && !keys.is_empty() => {
+                Route::Hash(Scatter::new(keys, &subtasks, key_group_count, wants_hashes))
             }
-            _ => None,
+            // The first channel begins with subtask 0.
+            Partitioning::Hash(_) | Partitioning::Forward => Route::First,
+            Partitioning::RoundRobin => Route::RoundRobin(0),
+            Partitioning::Broadcast => Route::Broadcast,
         };
-        let receivers = channels
-            .senders
-            .into_iter()
-            .map(|sender| Receiver {
-                sender,
-                buffer: Coalescer::default(),
-                waiting_since: None,
-                marked: None,
-                latest: None,
-            })
-            .collect::<Vec<_>>();
         Self {
             schema: Arc::clone(&edge.schema),
             changelog: edge.changelog,
-            is_broadcast: edge.partitioning == Partitioning::Broadcast,
-            scatter,
-            receivers,
-            turn: 0,
+            route,
+            channels,
+            receivers: subtasks.len(),
+            buffer: Gathered::default(),
+            watermark: None,
+            waiting_since: None,
         }
     }
 
-    /// Partitions a batch among the receivers and sends the batches that are full.
+    /// Buffers a batch, and sends what is full.
     ///
     /// # Errors
     /// `Closed` if a receiver is gone.
@@ -85,81 +86,108 @@ impl EdgeWriter {
             return Ok(());
         }
         let batch = self.conform(batch)?;
-        if let Some(scatter) = &mut self.scatter {
-            for (receiver, part) in scatter.divide(&batch)? {
-                self.receivers[receiver].push(part, now)?;
-            }
-        } else if self.is_broadcast {
-            for receiver in &mut self.receivers {
-                receiver.push(batch.clone(), now)?;
-            }
-        } else {
-            let turn = self.turn;
-            self.turn = (turn + 1) % self.receivers.len();
-            self.receivers[turn].push(batch, now)?;
+        let bytes = batch.memory_bytes();
+        let slice = Slice::whole(batch, bytes);
+        if !self.buffer.accepts(&slice) {
+            self.send_buffer().await?;
         }
-        for receiver in &mut self.receivers {
-            receiver.send_completed().await?;
-        }
-        Ok(())
+        self.waiting_since.get_or_insert(now);
+        self.buffer.push(slice);
+        if self.buffer.is_large() { self.send_buffer().await } else { Ok(()) }
     }
 
-    /// Buffers a watermark, which is sent after the rows before it.
+    /// Sends a watermark after the rows before it.
     ///
     /// # Errors
     /// `Closed` if a receiver is gone.
-    pub(crate) async fn watermark(&mut self, watermark: Watermark, now: Instant) -> Result<()> {
-        for receiver in &mut self.receivers {
-            receiver.watermark(watermark, now);
-            receiver.send_completed().await?;
-        }
-        Ok(())
+    pub(crate) async fn watermark(&mut self, watermark: Watermark) -> Result<()> {
+        self.watermark = Some(watermark);
+        if self.buffer.rows == 0 { self.send_buffer().await } else { Ok(()) }
     }
 
-    /// Sends the buffered data of the receivers that `when` selects.
+    /// Sends the buffered data if `when` holds.
     ///
     /// # Errors
     /// `Closed` if a receiver is gone.
     pub(crate) async fn flush(&mut self, when: FlushWhen) -> Result<()> {
-        for receiver in &mut self.receivers {
-            let due = match when {
-                FlushWhen::Drained => {
-                    receiver.waiting_since.is_some() && receiver.sender.is_drained()
-                }
-                FlushWhen::WaitingSince(limit) => {
-                    receiver.waiting_since.is_some_and(|since| since <= limit)
-                }
-            };
-            if due {
-                receiver.flush().await?;
-            }
-        }
-        Ok(())
+        let is_due = self.waiting_since.is_some_and(|since| match when {
+            FlushWhen::Drained => self.channels.iter().all(Sender::is_drained),
+            FlushWhen::WaitingSince(limit) => since <= limit,
+        });
+        if is_due { self.send_buffer().await } else { Ok(()) }
     }
 
-    /// Sends a control message to all receivers, after their buffered data.
+    /// Sends a control message to all receivers, after the buffered data.
     ///
     /// # Errors
     /// `Closed` if a receiver is gone.
     pub(crate) async fn broadcast(&mut self, message: &Control) -> Result<()> {
-        for receiver in &mut self.receivers {
-            receiver.flush().await?;
-            receiver.sender.send(message.to_message()).await?;
-        }
-        Ok(())
+        self.send_buffer().await?;
+        self.send_to_all(message.to_message()).await
     }
 
     /// Returns when the oldest unsent data was buffered.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
-        self.receivers.iter().filter_map(|receiver| receiver.waiting_since).min()
+        self.waiting_since
     }
 
     /// Returns the bytes being coalesced, plus those queued for other processes, which no local
     /// receiver counts.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let bytes =
-            |receiver: &Receiver| receiver.buffer.bytes_waiting + receiver.sender.leaving_bytes();
-        self.receivers.iter().map(bytes).sum()
+        self.buffer.bytes + self.channels.iter().map(Sender::leaving_bytes).sum::<usize>()
+    }
+
+    async fn send_buffer(&mut self) -> Result<()> {
+        let (rows, bytes) = (self.buffer.rows, self.buffer.bytes);
+        self.waiting_since = None;
+        if let Some(batch) = self.buffer.take()? {
+            for (shared, ranges) in self.divide(batch)? {
+                self.send_parts(&shared, &ranges, (rows, bytes)).await?;
+            }
+        }
+        let Some(watermark) = self.watermark.take() else { return Ok(()) };
+        self.send_to_all(Message::Watermark(watermark)).await
+    }
+
+    fn divide(&mut self, batch: Batch) -> Result<Vec<Divided>> {
+        let (all, mut ranges) = (0..batch.num_rows(), vec![0..0; self.receivers]);
+        match &mut self.route {
+            Route::Hash(scatter) => return scatter.divide(&batch),
+            Route::Broadcast => ranges.fill(all),
+            Route::RoundRobin(turn) => {
+                ranges[*turn] = all;
+                *turn = (*turn + 1) % self.receivers;
+            }
+            Route::First => ranges[0] = all,
+        }
+        Ok(vec![(SharedRows::new(batch), ranges)])
+    }
+
+    /// Gives each channel the ranges of its receivers. `rows` and `bytes` are those of the whole batch.
+    async fn send_parts(
+        &mut self,
+        shared: &Arc<SharedRows>,
+        mut ranges: &[Range<usize>],
+        (rows, bytes): (usize, usize),
+    ) -> Result<()> {
+        let least = bytes / self.channels.len() / TINY_DIVISOR;
+        for channel in &mut self.channels {
+            let own;
+            (own, ranges) = ranges.split_at(channel.width());
+            let count: usize = own.iter().map(Range::len).sum();
+            if count > 0 {
+                let bytes = (bytes * count / rows).clamp(least, bytes);
+                channel.send_shared(Arc::clone(shared), own.to_vec(), bytes).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_to_all(&mut self, message: Message) -> Result<()> {
+        for channel in &mut self.channels {
+            channel.send(message.clone()).await?;
+        }
+        Ok(())
     }
 
     /// Gives a batch the schema of the edge, and weights if the edge has retractions.
@@ -179,12 +207,12 @@ impl EdgeWriter {
     }
 }
 
-/// Which receivers are flushed.
+/// When buffered rows are sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum FlushWhen {
-    /// Those whose queue is empty.
+    /// If the receivers have taken the earlier ones.
     Drained,
-    /// Those with data buffered at or before this instant.
+    /// If the first was buffered at or before this instant.
     WaitingSince(Instant),
 }
 
@@ -206,95 +234,6 @@ impl Control {
             Self::Barrier(epoch) => Message::Barrier(epoch),
             Self::End => Message::End,
         }
-    }
-}
-
-impl Receiver {
-    fn push(&mut self, batch: Batch, now: Instant) -> Result<()> {
-        self.waiting_since.get_or_insert(now);
-        self.buffer.push(batch)
-    }
-
-    fn watermark(&mut self, watermark: Watermark, now: Instant) {
-        self.waiting_since.get_or_insert(now);
-        match self.marked {
-            None => self.marked = Some((watermark, self.buffer.waiting_rows())),
-            Some(_) => self.latest = Some(watermark),
-        }
-    }
-
-    /// Sends the full batches, and the watermark once all rows before it have been sent.
-    async fn send_completed(&mut self) -> Result<()> {
-        while let Some((batch, bytes)) = self.buffer.next_completed() {
-            self.send_batch(batch, bytes).await?;
-        }
-        self.send_reached_watermark().await?;
-        if self.buffer.waiting_rows() == 0 && self.marked.is_none() {
-            self.waiting_since = None;
-        }
-        Ok(())
-    }
-
-    async fn send_batch(&mut self, batch: Batch, bytes: usize) -> Result<()> {
-        let rows = batch.num_rows();
-        if let Some((_, before)) = &mut self.marked {
-            // A batch may hold rows from both sides of the watermark, which is sent after it.
-            *before = before.saturating_sub(rows);
-        }
-        self.sender.send_sized(Message::Data(batch), bytes).await
-    }
-
-    async fn send_reached_watermark(&mut self) -> Result<()> {
-        while let Some((watermark, 0)) = self.marked {
-            self.sender.send(Message::Watermark(watermark)).await?;
-            self.marked = self.latest.take().map(|latest| (latest, self.buffer.waiting_rows()));
-        }
-        Ok(())
-    }
-
-    async fn flush(&mut self) -> Result<()> {
-        self.buffer.finish()?;
-        self.send_completed().await
-    }
-}
-
-/// Coalesces the rows for one receiver into batches of the target size.
-#[derive(Default)]
-struct Coalescer {
-    /// Each with its size in bytes.
-    completed: VecDeque<(Batch, usize)>,
-    open: Gathered,
-    rows_waiting: usize,
-    bytes_waiting: usize,
-}
-
-impl Coalescer {
-    fn waiting_rows(&self) -> usize {
-        self.rows_waiting
-    }
-
-    fn push(&mut self, batch: Batch) -> Result<()> {
-        let bytes = batch.memory_bytes();
-        if !self.open.accepts(&batch, bytes) {
-            self.finish()?;
-        }
-        self.rows_waiting += batch.num_rows();
-        self.bytes_waiting += bytes;
-        self.open.push(batch, bytes);
-        if self.open.is_large() { self.finish() } else { Ok(()) }
-    }
-
-    fn finish(&mut self) -> Result<()> {
-        let bytes = self.open.bytes;
-        self.completed.extend(self.open.take()?.map(|batch| (batch, bytes)));
-        Ok(())
-    }
-
-    fn next_completed(&mut self) -> Option<(Batch, usize)> {
-        let (batch, bytes) = self.completed.pop_front()?;
-        self.rows_waiting -= batch.num_rows();
-        self.bytes_waiting -= bytes;
-        Some((batch, bytes))
     }
 }
 
@@ -361,8 +300,8 @@ mod tests {
     async fn a_watermark_goes_after_the_rows_before_it_and_does_not_force_them_out() {
         let (mut writer, mut ends) = writer(Partitioning::Forward, 1);
         writer.write(&rows(0..10), NOW).await.expect("open");
-        writer.watermark(Watermark(5), NOW).await.expect("open");
-        assert!(writer.receivers[0].sender.is_drained(), "nothing has been sent yet");
+        writer.watermark(Watermark(5)).await.expect("open");
+        assert!(writer.channels[0].is_drained(), "nothing has been sent yet");
         writer.write(&rows(0..10), NOW).await.expect("open");
         writer.flush(FlushWhen::Drained).await.expect("open");
         writer.broadcast(&Control::End).await.expect("open");
@@ -375,12 +314,12 @@ mod tests {
         let (mut writer, mut ends) = writer(Partitioning::Forward, 1);
         for turn in 0..20 {
             writer.write(&rows(0..1000), NOW).await.expect("open");
-            writer.watermark(Watermark(turn), NOW).await.expect("open");
+            writer.watermark(Watermark(turn)).await.expect("open");
         }
         drop(writer);
         assert_eq!(
             received(ends.remove(0)).await,
-            ["8000 rows", "watermark 0", "8000 rows", "watermark 7"]
+            ["8000 rows", "watermark 7", "8000 rows", "watermark 15"]
         );
     }
 

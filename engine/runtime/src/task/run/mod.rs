@@ -412,7 +412,7 @@ impl Running {
                 }
                 Emitted::Watermark(watermark) => {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
-                    self.output.watermark(watermark, now.instant).await?;
+                    self.output.watermark(watermark).await?;
                 }
                 Emitted::Lookup(index, keys) => {
                     let found = self.lookups.look_up(index, &keys).await?;

@@ -28,7 +28,8 @@ use tokio::sync::mpsc;
 use crate::operator::testing::{batch, schema, text};
 use crate::state::{StateTable, TaskSnapshot};
 use crate::task::{
-    ClientSink, LocalSources, Task, TaskCommand, TaskEvent, TaskId, TaskSplits, run_with, wire,
+    ClientSink, LocalSources, Task, TaskCommand, TaskEvent, TaskId, TaskSplits, run_with,
+    wire_groups,
 };
 
 /// The columns of every table.
@@ -216,7 +217,8 @@ impl Job {
     /// Starts a job, after the first checkpoint of another if `restored` has its snapshots. The
     /// second subtask of each table has its split.
     pub(super) fn start(graph: &JobGraph, restored: &[TaskSnapshot]) -> Self {
-        let (graph, tasks) = (Arc::new(graph.clone()), wire(graph, |_| true, |_, _| {}));
+        let (graph, tasks) =
+            (Arc::new(graph.clone()), wire_groups(graph, |_| true, |_| (), |_, _| {}));
         let known = graph.stages.iter().map(|stage| (stage.id, ["0".to_owned()].into())).collect();
         let sources = LocalSources::new(&graph, &tasks.keys().copied().collect(), known).unwrap();
         let mut job = Self {

@@ -16,7 +16,8 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::time::{ClockRef, Instant, Watermark};
 use rainstorm_core::{Epoch, Error, Result};
 
-use super::gather::{Gathered, detach};
+use super::channel::Received;
+use super::gather::{Gathered, Slice, detach};
 use crate::task::chain::Ports;
 use crate::task::{InputChannel, Message};
 
@@ -132,10 +133,13 @@ impl Gate {
     fn receive(&mut self, context: &Context<'_>, ports: Ports) -> Result<()> {
         while self.ready.is_empty()
             && !self.gathered.iter().any(Gathered::is_large)
-            && let Poll::Ready((index, message, bytes)) = self.poll_message(context, ports)?
+            && let Poll::Ready((index, received)) = self.poll_message(context, ports)?
         {
-            let is_data = matches!(message, Message::Data(_));
-            self.handle(index, message, bytes)?;
+            let is_data = matches!(received, Received::Rows(_));
+            match received {
+                Received::Rows(slice) => self.gather(index, slice)?,
+                Received::Control(message) => self.handle(index, message)?,
+            }
             if is_data && !self.ready.is_empty() {
                 // A batch is full, and these rows begin the next one.
                 return Ok(());
@@ -168,7 +172,7 @@ impl Gate {
         &mut self,
         context: &Context<'_>,
         ports: Ports,
-    ) -> Poll<Result<(usize, Message, usize)>> {
+    ) -> Poll<Result<(usize, Received)>> {
         let count = self.channels.len();
         let ports = self.catching_up.map_or(ports, |port| Ports(1 << port));
         let held_back = self.channels.iter().any(|channel| !ports.contains(channel.input.port));
@@ -184,10 +188,10 @@ impl Gate {
             if channel.ended || waits || !ports.contains(channel.input.port) {
                 continue;
             }
-            match channel.input.receiver.poll_sized(context) {
-                Poll::Ready(Some((message, bytes))) => {
+            match channel.input.receiver.poll_received(context) {
+                Poll::Ready(Some(received)) => {
                     self.next = (index + 1) % count;
-                    return Poll::Ready(Ok((index, message, bytes)));
+                    return Poll::Ready(Ok((index, received)));
                 }
                 Poll::Ready(None) => return Poll::Ready(Err(Error::Closed)),
                 Poll::Pending => {}
@@ -196,22 +200,25 @@ impl Gate {
         Poll::Pending
     }
 
-    fn handle(&mut self, index: usize, message: Message, bytes: usize) -> Result<()> {
+    fn gather(&mut self, index: usize, slice: Slice) -> Result<()> {
+        let channel = &mut self.channels[index];
+        // A channel that becomes active holds the watermark back again, from its current value.
+        (channel.idle, self.idle) = (false, false);
+        let port = channel.input.port;
+        if !self.gathered[port].accepts(&slice) {
+            self.release(port)?;
+        }
+        self.gathered[port].push(slice);
+        Ok(())
+    }
+
+    fn handle(&mut self, index: usize, message: Message) -> Result<()> {
         let channel = &mut self.channels[index];
         match message {
-            Message::Data(batch) => {
-                channel.idle = false;
-                let port = channel.input.port;
-                // A channel that becomes active holds the watermark back again, from its current
-                // value.
-                self.idle = false;
-                if !self.gathered[port].accepts(&batch, bytes) {
-                    self.release(port)?;
-                }
-                self.gathered[port].push(batch, bytes);
-            }
+            Message::Data(batch) => self.gather(index, Slice::whole(batch, 0))?,
             Message::Watermark(watermark) => {
-                channel.watermark = channel.watermark.max(watermark);
+                // It falls when one of the channel's senders stops being idle.
+                channel.watermark = watermark;
                 channel.idle = false;
                 self.merge_watermarks();
             }

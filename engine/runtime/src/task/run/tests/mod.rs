@@ -164,7 +164,7 @@ async fn a_source_that_was_held_back_is_not_idle() {
     let mut case = Case::start(SplitState::unread(unread()));
     case.block_until(10_000).await;
     let taken = case.take().await;
-    let expected = ["1 rows", "watermark 9", "2 rows", "watermark 19", "watermark 29"];
+    let expected = ["1 rows", "watermark 9", "1 rows", "watermark 19", "1 rows", "watermark 29"];
     assert_eq!(taken, expected, "held back for ten timeouts, and not idle");
     case.clock.advance_to(10_900);
     assert_eq!(case.take().await, Vec::<String>::new(), "asked for less than the timeout");
@@ -198,7 +198,7 @@ async fn rows_wait_for_no_others_where_those_are_filtered_out() {
     let mut case = Case::of_graph(graph, SplitState::unread(unread()));
     // The clock is stopped, and the source always has more to read.
     let mut received = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..6 {
         settle().await;
         received.extend(futures::FutureExt::now_or_never(case.receiver.recv()).flatten());
     }
