@@ -13,7 +13,7 @@ use crate::key::ClusterKey;
 use crate::tls;
 
 /// How long a node may take to accept a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between HTTP/2 keep-alive pings.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// A connection is closed if a keep-alive ping is not answered within this time.
@@ -86,7 +86,7 @@ impl Caller {
         let _ = self.cluster.set(cluster);
     }
 
-    fn user_agent(&self) -> String {
+    pub(crate) fn user_agent(&self) -> String {
         let mut text = format!("rainstorm/{}", self.version());
         if !self.name.is_empty() {
             text.push(' ');

@@ -5,18 +5,23 @@
 //! loopback address and send plaintext.
 
 use std::fmt::{self, Write as _};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rainstorm_base::tls::{self, TrustStore};
+use rainstorm_base::tls::{self, TrustStore, Verify};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, SerialNumber};
 use ring::aead::{CHACHA20_POLY1305, LessSafeKey, UnboundKey};
 use ring::rand::{SecureRandom as _, SystemRandom};
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
+
+use crate::link;
 
 const SECRET_BYTES: usize = 32;
 /// The subject name of the certificate.
@@ -34,7 +39,7 @@ pub enum KeyError {
         path: PathBuf,
         /// The operating system's error.
         #[source]
-        source: std::io::Error,
+        source: io::Error,
     },
     /// The file does not contain a key.
     #[error("{} does not contain a cluster key; generate one with `rainstorm key`", path.display())]
@@ -127,15 +132,27 @@ impl ClusterKey {
     /// `Crypto`.
     pub fn tls_acceptor(&self) -> Result<TlsAcceptor, KeyError> {
         let failed = |error: &dyn std::error::Error| KeyError::Crypto(error.to_string());
-        let certificate = CertificateDer::from_pem_slice(self.0.certificate.as_bytes());
-        let certificate = certificate.map_err(|error| failed(&error))?;
-        let private = PrivateKeyDer::from_pem_slice(self.0.private.as_bytes());
-        let private = private.map_err(|error| failed(&error))?;
-        let clients = TrustStore::new(vec![certificate.clone()]);
-        let server = tls::server((vec![certificate], private), Some(clients));
-        let mut server = server.map_err(|error| failed(&error))?;
-        server.alpn_protocols = vec![b"h2".to_vec()];
+        let (identity, clients) = self.decoded().map_err(|error| failed(&error))?;
+        let mut server = tls::server(identity, Some(clients)).map_err(|error| failed(&error))?;
+        server.alpn_protocols = vec![b"h2".to_vec(), link::PROTOCOL.to_vec()];
         Ok(TlsAcceptor::from(Arc::new(server)))
+    }
+
+    /// Returns the certificate with its private key, and a store that trusts only that certificate.
+    fn decoded(&self) -> Result<(tls::Identity, TrustStore), pem::Error> {
+        let certificate = CertificateDer::from_pem_slice(self.0.certificate.as_bytes())?;
+        let private = PrivateKeyDer::from_pem_slice(self.0.private.as_bytes())?;
+        Ok(((vec![certificate.clone()], private), TrustStore::new(vec![certificate])))
+    }
+
+    /// Performs the client's handshake of a link.
+    pub(crate) async fn connect_link(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let (identity, servers) = self.decoded().map_err(io::Error::other)?;
+        let client = tls::client(Verify::IssuerAndName(servers), Some(identity));
+        let mut client = client.map_err(io::Error::other)?;
+        client.alpn_protocols = vec![link::PROTOCOL.to_vec()];
+        let name = CERTIFICATE_NAME.try_into().map_err(io::Error::other)?;
+        TlsConnector::from(Arc::new(client)).connect(name, socket).await
     }
 
     /// Returns the client side of mutual TLS.

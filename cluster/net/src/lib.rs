@@ -2,7 +2,7 @@
 //!
 //! - [`key`]: the cluster key; [`deadline`], [`limits`]: bounds on calls and messages
 //! - [`dial`]: outgoing connections; [`route`]: connections that follow the leader
-//! - `failure`: why a connection has failed
+//! - `failure`: why a connection has failed; `link`: byte streams beside gRPC
 //! - [`listen`], [`accept`]: incoming connections; [`refusals`]: the log of rejected peers
 //! - [`local`]: which accounts of this machine need no credentials; [`tls`]: certificates for users
 
@@ -13,6 +13,8 @@ pub mod dial;
 pub mod failure;
 pub mod key;
 pub mod limits;
+#[doc(hidden)]
+pub mod link;
 pub mod listen;
 pub mod local;
 pub mod refusals;

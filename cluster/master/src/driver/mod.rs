@@ -40,7 +40,7 @@ use rainstorm_base::time::{Clock, Instant};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::JobPositions;
 use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{ErrorKind, Result};
+use rainstorm_engine::{Attempt, ErrorKind, Generation, Result};
 use rainstorm_jobs::{
     CheckpointStore, Effect, Failure, HeldHead, JobConfig, JobManager, JobState, Message, WorkerId,
 };
@@ -111,6 +111,8 @@ struct Driver {
     losses: BTreeMap<WorkerId, CancellationToken>,
     /// The last known addresses of the job's workers.
     addresses: BTreeMap<WorkerId, String>,
+    /// The last attempt, and whether its workers send rows over links. All must be told the same.
+    links: Option<((Generation, Attempt), bool)>,
     channel_tasks: JoinSet<Result<(), Failure>>,
     /// The store effect in progress. It is aborted with the driver.
     store_effect: JoinSet<StoreResult>,
@@ -255,6 +257,7 @@ impl Driver {
             channels: BTreeMap::new(),
             losses: BTreeMap::new(),
             addresses: BTreeMap::new(),
+            links: None,
             channel_tasks: JoinSet::new(),
             store_effect: JoinSet::new(),
             has_checkpointed: false,

@@ -10,6 +10,7 @@ use rainstorm_net::accept;
 use rainstorm_net::dial::FRAME_BYTES_MAX;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::link::Links;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::refusals::Refusals;
 use rainstorm_proto::chunks::chunks_server;
@@ -179,7 +180,9 @@ pub(super) fn serve(
     let (caller, refusals) = (context.caller.clone(), gossip.refusals().clone());
     let key = caller.key().map(ClusterKey::tls_acceptor).transpose();
     let key = key.map_err(|error| Error::Internal(error.to_string()))?;
-    let guard = refusals.clone();
+    let (guard, worker) = (refusals.clone(), parts.worker.clone());
+    let serve = move |link| worker.as_ref().map_or((), |worker| worker.serve_link(link));
+    let links = Links { own: caller.clone(), refusals: refusals.clone(), serve };
     let server = rainstorm_net::listen::tuned(Server::builder())
         .accept_http1(true)
         .max_frame_size(FRAME_BYTES_MAX)
@@ -208,12 +211,12 @@ pub(super) fn serve(
         let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));
         let _metrics = metrics.map(AbortOnDropHandle::new);
         let served = if let Some(key) = key {
-            let connections = accept::sealed(listener, key, refusals);
-            server.serve_with_incoming_shutdown(connections, stopped).await
+            let connections = links.among_sealed(accept::sealed(listener, key, refusals));
+            Box::pin(server.serve_with_incoming_shutdown(connections, stopped)).await
         } else {
             let connections = accept::open(listener, refusals.clone());
-            let connections = admitted(connections, local, open_routes, refusals);
-            server.serve_with_incoming_shutdown(connections, stopped).await
+            let connections = links.among_open(admitted(connections, local, open_routes, refusals));
+            Box::pin(server.serve_with_incoming_shutdown(connections, stopped)).await
         };
         if let Err(error) = served {
             tracing::error!(error = %error, "the node's server has stopped");

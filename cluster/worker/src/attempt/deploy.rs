@@ -14,7 +14,7 @@ use rainstorm_engine::state::StateSpool;
 use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::task::{
     ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics,
-    share_splits, wire,
+    share_splits, wire_groups,
 };
 use rainstorm_engine::{Error, JobId, Result, StageId};
 use rainstorm_jobs::codec::decode_graph;
@@ -51,6 +51,8 @@ pub(crate) struct Outgoing {
     pub(crate) channel: ChannelId,
     pub(crate) receiver: Receiver,
     pub(crate) peer: Peer,
+    /// Whether it goes over a link, and not over gRPC.
+    pub(crate) uses_links: bool,
 }
 
 /// Builds the tasks that a request places on this worker.
@@ -72,16 +74,18 @@ pub(crate) fn build(
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
 
     let (mut outgoing, mut incoming) = (Vec::new(), HashMap::new());
-    let channels = wire(
+    let (uses_links, is_alone) = (request.uses_links, placement.is_alone());
+    let channels = wire_groups(
         &graph,
         |task| placement.is_here(task),
+        |task| (&placement.peers[&task].worker, (!uses_links && !is_alone).then_some(task)),
         |channel, end| match end {
             RemoteEnd::Comes(sender) => {
                 incoming.insert(channel, sender);
             }
             RemoteEnd::Leaves(receiver) => {
                 let peer = placement.receiver_of(&graph, channel);
-                outgoing.push(Outgoing { channel, receiver, peer });
+                outgoing.push(Outgoing { channel, receiver, peer, uses_links });
             }
         },
     );
@@ -185,6 +189,10 @@ impl Placement {
 
     fn is_here(&self, task: TaskId) -> bool {
         self.peers.get(&task).is_some_and(|peer| peer.worker == self.here)
+    }
+
+    fn is_alone(&self) -> bool {
+        self.peers.values().all(|peer| peer.worker == self.here)
     }
 
     fn receiver_of(&self, graph: &JobGraph, channel: ChannelId) -> Peer {

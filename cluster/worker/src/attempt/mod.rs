@@ -3,10 +3,12 @@
 //! - [`registry`] decides which attempt of a job is current.
 //! - [`deploy`] builds its tasks and channels, and [`Attempt`] starts and stops them.
 //! - [`reporter`] turns their events into reports, using [`checkpoint`] to store their snapshots.
+//! - [`channels`] serves its channels to and from other workers.
 //! - [`pace`] decides when their progress is reported.
 //! - [`alignment`] exchanges the watermarks of its sources with other workers.
 
 mod alignment;
+mod channels;
 mod checkpoint;
 pub(crate) mod deploy;
 mod pace;
@@ -41,9 +43,9 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::Instrument as _;
 
+pub(crate) use self::channels::Incoming;
 use self::deploy::{Deployment, Outgoing, StateDownload, assign_state};
 pub(crate) use self::registry::Shared;
-use crate::exchange::{Encoder, is_unreachable, send_channel};
 use crate::identity::{self, AttemptId};
 use crate::progress;
 use crate::results::Item;
@@ -258,35 +260,6 @@ impl Attempt {
         let run = run_task(task, state, Arc::clone(&self.sources), reporter_events);
         let run = self.tasks.track_future(run.instrument(span));
         self.shared.compute.spawn(run).abort_handle()
-    }
-
-    /// Sends a channel's messages to its receiver's worker until the attempt is stopped.
-    async fn send_outgoing(self: Arc<Self>, outgoing: Outgoing) {
-        let Outgoing { channel, receiver, peer } = outgoing;
-        let edge = &self.graph.edges[channel.edge];
-        let header = proto::ExchangeHeader {
-            attempt: Some(self.to_wire()),
-            edge: channel.edge as u32,
-            from: channel.from as u32,
-            to: channel.to as u32,
-            worker_id: self.shared.config.id.clone(),
-        };
-        let send = async {
-            let encoder = Encoder::new(&edge.schema, edge.changelog)?;
-            let client = self.shared.peers.client(&peer)?;
-            send_channel(client, &peer, header, encoder, receiver).await
-        };
-        tokio::select! {
-            () = self.stop.cancelled() => {}
-            sent = send => match sent {
-                Ok(()) => {}
-                Err(error) if is_unreachable(&error) => {
-                    let event = ReporterEvent::PeerUnreachable(peer.worker, error);
-                    let _ = self.reporter_events.send(event);
-                }
-                Err(error) => self.broken(error),
-            }
-        }
     }
 
     /// Reports a failure that did not occur in a task.

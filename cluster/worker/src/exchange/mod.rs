@@ -1,11 +1,15 @@
 //! Channels between tasks on different workers, with credit-based flow control.
 //!
-//! Each channel between two subtasks is a separate gRPC stream from the sending worker to the
-//! receiving one. A sender may have only as many bytes in flight as the receiver has granted, and
-//! the receiver grants more as its task consumes rows. Granted bytes are always read from the
-//! connection at once, so a stalled channel does not block the others on the same connection.
+//! A sender may have only as many bytes in flight as the receiver has granted, and the receiver grants
+//! more as its tasks consume rows. Granted bytes are always read from the connection at once, so a
+//! stalled channel does not block the others on the same connection.
+//!
+//! - [`link`]: the channels between two workers, on one connection
+//! - `send`, `receive`: a gRPC stream for each pair of subtasks, as release 0.2 expects
+//! - `frames`: the encoding of rows; `peers`: the connections
 
 mod frames;
+pub(crate) mod link;
 mod peers;
 mod receive;
 mod send;
@@ -14,7 +18,7 @@ mod tests;
 
 pub(crate) use frames::{Decoder, Encoder, encode_rows};
 pub(crate) use peers::{Peer, Peers};
-pub(crate) use receive::{Replies, receive_channel};
+pub(crate) use receive::receive_channel;
 pub(crate) use send::send_channel;
 
 use std::io;
@@ -23,11 +27,11 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_net::failure;
 use rainstorm_proto::worker as proto;
 
-/// The credit of one channel, in bytes. The last frame may exceed it.
+/// The smallest credit of a channel, in bytes. The last frame may exceed it.
 const WINDOW_BYTES: u64 = 1 << 20;
 
 /// Describes a channel, for errors.
-fn describe(header: &proto::ExchangeHeader) -> String {
+pub(crate) fn describe(header: &proto::ExchangeHeader) -> String {
     format!("edge {}, subtask {} to {}", header.edge, header.from, header.to)
 }
 

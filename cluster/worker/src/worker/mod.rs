@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use rainstorm_engine::{JobId, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::link::Duplex;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker::notices_server::NoticesServer;
 use rainstorm_proto::worker::outbox_server::OutboxServer;
@@ -17,6 +18,7 @@ use rainstorm_proto::worker::worker_server::WorkerServer;
 pub use self::publishing::Publishing;
 use crate::attempt::{Attempt, Shared};
 use crate::config::WorkerConfig;
+use crate::exchange::link::Link;
 use crate::link::MasterLink;
 
 /// Runs the tasks that the master deploys. Cheap to clone.
@@ -40,6 +42,15 @@ impl Worker {
         WorkerServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Receives the channels of a link that another worker has opened, until it is closed.
+    #[doc(hidden)]
+    pub fn serve_link(&self, connection: Box<dyn Duplex>) {
+        let shared = Arc::clone(&self.shared);
+        tokio::spawn(Link::serve(connection, move |header, lane| {
+            shared.accept_lane(&header, lane);
+        }));
     }
 
     /// Returns the gRPC service that receives the master's notices.

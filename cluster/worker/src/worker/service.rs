@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::task::{ChannelId, Sender};
 use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::worker as proto;
@@ -16,8 +15,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::Worker;
-use crate::attempt::{Attempt, deploy};
-use crate::exchange::{Decoder, Replies, receive_channel};
+use crate::attempt::{Attempt, Incoming, deploy};
+use crate::exchange::receive_channel;
 use crate::identity::AttemptId;
 use crate::results;
 
@@ -140,14 +139,12 @@ impl worker_server::Worker for Worker {
         let Some(Message::Header(header)) = first else {
             return Err(Status::invalid_argument("an exchange stream must start with a header"));
         };
-        let attempt = self.shared.find(&AttemptId::from_wire(header.attempt.as_ref())?)?;
-        let channel = attempt.take_incoming(ChannelId {
-            edge: header.edge as usize,
-            from: header.from as usize,
-            to: header.to as usize,
-        })?;
+        let Incoming { attempt, channel, decoder } = self.shared.incoming(&header)?;
         let (replies, stream) = mpsc::channel(QUEUED_REPLIES);
-        tokio::spawn(receive(attempt, header, requests, channel, replies));
+        tokio::spawn(async move {
+            let receive = receive_channel(&header, &mut requests, channel, decoder, &replies);
+            attempt.receive(receive).await;
+        });
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }
@@ -158,35 +155,6 @@ impl Worker {
         let attempt = self.shared.find(&AttemptId::from_wire(command)?)?;
         attempt.check_leader(command.map_or(0, |command| command.leader_epoch))?;
         Ok(attempt)
-    }
-}
-
-/// Receives a channel until the attempt is stopped.
-async fn receive(
-    attempt: Arc<Attempt>,
-    header: proto::ExchangeHeader,
-    mut requests: Streaming<proto::ExchangeRequest>,
-    channel: Sender,
-    replies: Replies,
-) {
-    let edge = &attempt.graph().edges[header.edge as usize];
-    let decoder = Decoder::new(&edge.schema, edge.changelog);
-    let stopping = attempt.stopping();
-    tokio::select! {
-        () = stopping.cancelled() => {}
-        received = receive_channel(&header, &mut requests, channel, decoder, &replies) => {
-            match received {
-                Ok(()) => {}
-                // The task has failed and reports that itself. The stream stays open until the
-                // attempt is stopped, so that the sending worker does not report a broken
-                // connection.
-                Err(Error::Closed) => stopping.cancelled().await,
-                Err(error) => {
-                    attempt.broken(error);
-                    stopping.cancelled().await;
-                }
-            }
-        }
     }
 }
 

@@ -37,7 +37,10 @@ use rainstorm_proto::worker::worker_client::WorkerClient;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Code, Status};
 
-use rainstorm_net::listen::{incoming, tuned};
+use rainstorm_net::accept;
+use rainstorm_net::link::Links;
+use rainstorm_net::listen::tuned;
+use rainstorm_net::refusals::Refusals;
 
 use super::*;
 use crate::exchange::{Peer, Peers};
@@ -106,7 +109,10 @@ impl Cluster {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let server = tuned(tonic::transport::Server::builder()).add_service(worker.service());
-            let server = server.serve_with_incoming(incoming(listener));
+            let (own, refusals) = (Caller::default(), Refusals::new(Arc::new(SystemClock)));
+            let (connections, linked) = (accept::open(listener, refusals.clone()), worker.clone());
+            let links = Links { own, refusals, serve: move |link| linked.serve_link(link) };
+            let server = server.serve_with_incoming(links.among_open(connections));
             servers.push(tokio::spawn(async move { server.await.unwrap() }));
             let peer = Peer { worker: format!("w{n}").into(), address: address.as_str().into() };
             clients.push(Peers::default().client(&peer).unwrap());
@@ -143,6 +149,8 @@ impl Cluster {
             state_directory: "jobs/test/state".into(),
             writes_as: "test".into(),
             known_splits: Vec::new(),
+            // A restored attempt uses the channels of release 0.2.
+            uses_links: attempt == 0,
         };
         for client in &mut self.clients {
             client.deploy(request.clone()).await?;
