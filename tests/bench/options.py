@@ -16,9 +16,11 @@ COMMAND = "tests/services/run bench"
 PARALLELISM = 2
 ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
-MEASURES += ["hot-key", "subtasks", "growth", "spill", "json-functions", "kafka", "postgres"]
+MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu"]
+MEASURES += ["spill", "json-functions", "kafka", "postgres"]
 MEASURES += ["views", "timeline", "many-views", "kafka-view", "tables", "s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
+WORKER_COUNTS = ["2", "4", "8", "16"]
 KAFKA_PARTS = ["q0", "q3", "q5", "q7", "q8", "latency"]
 # The default input of each measure, as a multiple of --events.
 SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", "growth"], 1.0)
@@ -26,6 +28,7 @@ SIZES |= {"json-lines": 1.2, "checkpoints": 5, "delay": 0.05, "hot-key": 2, "kaf
 SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
 SIZES |= {"json-functions": 1, "postgres": 0.2, "views": 0.1, "tables": 0.005, "s3": 3}
 SIZES |= {"masters": 0.1, "timeline": 0.01, "many-views": 0.0001, "kafka-view": 1}
+SIZES |= {"worker-cpu": 10}
 MAX_CHECK_EVENTS = 1_000_000
 
 DESCRIPTION = """Compares Rainstorm with DuckDB and Flink on Nexmark, and takes further measures.
@@ -52,6 +55,7 @@ class Options(argparse.Namespace):
     measure_queries: list[str] | None
     size: list[tuple[str, int]]
     spill_cases: list[str]
+    worker_counts: list[str]
     memory_limit: int
     seconds: int
     updates: int
@@ -150,6 +154,8 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     add("--size", type=size, action="append", default=[], metavar="NAME=N", help=sizes)
     cases = ", ".join(SPILL_CASES)
     add("--spill-cases", type=list_of(SPILL_CASES), default=SPILL_CASES, metavar="LIST", help=cases)
+    counts, text = list_of(WORKER_COUNTS), f"for worker-cpu: {', '.join(WORKER_COUNTS)}"
+    add("--worker-counts", type=counts, default=WORKER_COUNTS, metavar="LIST", help=text)
     limit = "for spill; default: %(default)s"
     add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
     for flag, value, text in [

@@ -7,7 +7,7 @@ import re
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple, TextIO
 
@@ -42,6 +42,15 @@ def timed(work: Callable[[], object]) -> Usage:
     return Usage(time.perf_counter() - start, 0, 0)
 
 
+def cpu_seconds(pids: Iterable[int]) -> float:
+    """Returns the CPU time of some processes. Their clocks are finer than the 10 ms of /proc."""
+    try:
+        # Python lacks clock_getcpuclockid(3), which computes this number on Linux.
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+    except OSError:
+        raise UnfinishedError("a measured process has ended") from None
+
+
 def resident_mib(pid: int, field: str = "VmRSS") -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith(field)) / 1024
@@ -72,6 +81,8 @@ class Process:
         assert self.child.stdin and self.child.stdout
         self.input, self.output = self.child.stdin, self.child.stdout
         self.proc = Path(f"/proc/{self.child.pid}")
+        # The processes whose CPU time counts. A client's caller adds the nodes of its cluster.
+        self.pids = [self.child.pid]
         self.timeout, self.deadline = timeout, time.monotonic() + timeout
         self.timer = threading.Timer(timeout, self.child.kill)
         self.timer.start()
@@ -104,8 +115,7 @@ class Process:
         return Usage(seconds, self.cpu_seconds() - cpu_seconds, peak_mib)
 
     def cpu_seconds(self) -> float:
-        user, system = (self.proc / "stat").read_text().rpartition(")")[2].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds(self.pids)
 
     def counter(self, file: str, name: str) -> int:
         """Returns the number after `name:` in a file of the process under /proc."""

@@ -12,10 +12,11 @@ import duckdb
 import pytest
 from bench import agreement, compat, report
 from bench.engines.duckdb import timed_statement
-from bench.measures import MEASURES, delay
+from bench.measures import MEASURES, delay, worker_cpu
+from bench.measures.pairs import mean_of
 from bench.options import MEASURES as MEASURE_NAMES
 from bench.options import command_line, parse_options
-from bench.process import Usage
+from bench.process import UnfinishedError, Usage
 from bench.queries import CLOCK_QUERY, NAMES, Query
 from bench.results import Call, Checksum, Figure, Measure, Results, Timing
 
@@ -35,6 +36,21 @@ def printed_sums(tmp_path, monkeypatch):
         return agreement.sums(Query("test", sink, "sink", ""), events, tmp_path)
 
     return sums
+
+
+@pytest.fixture
+def measured(tmp_path):
+    """Runs a measure once, and returns its figures by case."""
+
+    def run(measure, *arguments):
+        command = [Path(__file__).with_name("run"), "bench", "--measures", measure, "--runs", "1"]
+        command += ["--program", Path(os.environ["TEST_PROGRAM"]).resolve(), *arguments]
+        command += ["--scratch", tmp_path, "--results", tmp_path / "results.json"]
+        subprocess.run(command, check=True)
+        figures = Results.load(tmp_path / "results.json").measures[measure].figures
+        return {figure.case: figure for figure in figures}
+
+    return run
 
 
 def timing(*seconds):
@@ -201,3 +217,27 @@ def test_the_command_finds_the_same_rows_in_rainstorm_and_duckdb(tmp_path):
     checksums = Results.load(tmp_path / "results.json").checksums["q4"]
     assert checksums["rainstorm"].rows > 0
     assert agreement.compare(checksums) == {"duckdb": True}
+
+
+def test_one_run_on_one_worker_serves_all_numbers_of_workers_in_a_round():
+    runs = []
+
+    def but(workers, parallelism):
+        runs.append(workers)
+        if workers == 8:
+            raise UnfinishedError("out of memory")
+        return SimpleNamespace(time=lambda _: Usage(1, 2 + parallelism, 0))
+
+    runner = SimpleNamespace(options=SimpleNamespace(runs=2), but=but)
+    four, eight = worker_cpu.compare(runner, Query.nexmark("q4"), 1000, [4, 8])
+    assert runs == [1, 4, 8, 4, 1]
+    assert four.values == [2, 2]
+    assert eight.failed and "out of memory" in eight.details
+    assert mean_of("mean", 1, [four, eight]) == Figure("mean", 1, [2], "of 1 out of 2")
+
+
+def test_cpu_time_is_measured_on_several_workers(measured):
+    arguments = ["--events", "1000", "--measure-queries", "q4", "--worker-counts", "2"]
+    figures = measured("worker-cpu", *arguments)
+    assert list(figures) == ["q4, 2 workers", "geometric mean, 2 workers"]
+    assert all(it.rows == 10_000 and it.values[0] > 0 for it in figures.values())

@@ -64,13 +64,16 @@ class Runner:
         definitions = query.with_sink(self.sink).definitions
         definitions = definitions.replace("${OUTPUT}", str(directory / "output"))
         with ExitStack() as stack:
+            nodes = []
             if self.workers:
                 cluster = stack.enter_context(self.cluster())
                 cluster.slots = self.parallelism // self.workers
                 cluster.start_cluster(workers=self.workers)
                 command += ["--master", cluster.addresses["m1"]]
+                nodes = [node.pid for node in cluster.nodes.values()]
             process = Process(command, directory, self.options.timeout, variables)
             stack.enter_context(closing(process))
+            process.pids += nodes
             process.send(definitions + PRINT_FINISHED + STREAMING)
             process.wait_until_finished()
             yield process

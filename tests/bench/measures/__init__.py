@@ -21,6 +21,7 @@ from . import (
     tables,
     timeline,
     views,
+    worker_cpu,
 )
 
 MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
@@ -34,6 +35,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "hot-key": ("rate with half of the rows on one key over uniform keys", hot_key.measure),
     "subtasks": ("rate of 64 subtasks over 2", scaling.subtasks),
     "growth": ("time per event at ten times the events", scaling.growth),
+    "worker-cpu": ("CPU time per event on several workers over one", worker_cpu.measure),
     "spill": ("rate with a memory limit over none", spill.measure),
     "json-functions": ("JSON functions: rate over DuckDB's", json_functions.measure),
     "kafka": ("Kafka: CPU time over Flink's", kafka.measure),

@@ -1,7 +1,7 @@
 """Runs two jobs in turns, and makes figures of their times."""
 
 from collections.abc import Callable, Sequence
-from statistics import median, quantiles
+from statistics import geometric_mean, median, quantiles
 
 from ..engines.rainstorm import Runner
 from ..options import Options
@@ -40,6 +40,13 @@ def in_turns(
     rates = f"{rows / first:,.0f} and {rows / second:,.0f} per second"
     details = rates if as_rates else f"{first:.2f} and {second:.2f} s"
     return Figure(case, rows, list(map(ratio, *runs)), details)
+
+
+def mean_of(case: str, rows: int, figures: Sequence[Figure]) -> Figure:
+    """Returns the geometric mean of the figures' medians, and says how many figures have one."""
+    medians = [median(it.values) for it in figures if it.values]
+    values = [geometric_mean(medians)] if medians else []
+    return Figure(case, rows, values, f"of {len(medians)} out of {len(figures)}")
 
 
 def latency(case: str, milliseconds: Sequence[float]) -> Figure:
