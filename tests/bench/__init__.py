@@ -7,6 +7,7 @@ docs/internals/benchmarks.md has the method. The modules, in the order in which 
     queries      the SQL of sql-examples/nexmark
     events       the input files
     process      a measured child process
+    relay        delays the traffic between nodes
     engines      one module for each engine
     comparison   runs Nexmark on the engines in turns
     agreement    checks that their results are equal

@@ -2,7 +2,10 @@
 
 import os
 import shutil
+import socket
 import subprocess
+import time
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,7 +21,9 @@ from bench.options import MEASURES as MEASURE_NAMES
 from bench.options import command_line, parse_options
 from bench.process import UnfinishedError, Usage
 from bench.queries import CLOCK_QUERY, NAMES, Query
+from bench.relay import HOST, Relay
 from bench.results import Call, Checksum, Figure, Measure, Results, Timing
+from host import free_ports
 
 CALL = Call("2025-01-01T00:00:00+00:00", "build", "tests/services/run bench")
 SUMS = Checksum(CALL, events=1000, rows=2, exact=10, without_ties=20)
@@ -241,3 +246,51 @@ def test_cpu_time_is_measured_on_several_workers(measured):
     figures = measured("worker-cpu", *arguments)
     assert list(figures) == ["q4, 2 workers", "geometric mean, 2 workers"]
     assert all(it.rows == 10_000 and it.values[0] > 0 for it in figures.values())
+
+
+@pytest.fixture
+def relayed():
+    """Returns the addresses of a target and of a relay to it, which adds 0.1 s."""
+    target, front = ((HOST, port) for port in free_ports(2))
+    with closing(Relay(front[1], lambda: target, 0.1)):
+        yield target, front
+
+
+def test_the_relay_delays_both_directions_and_takes_bytes_that_nobody_reads_yet(relayed):
+    target, front = relayed
+    with socket.create_server(target) as listener, socket.create_connection(front, 60) as client:
+        server, _ = listener.accept()
+        with server, server.makefile("rb") as received:
+            start = time.monotonic()
+            client.sendall(b"?")
+            server.sendall(received.read(1))
+            assert client.recv(1) == b"?"
+            assert time.monotonic() - start >= 0.2
+            # This is more than the kernel's buffers hold.
+            data = os.urandom(1 << 20) * 100
+            client.sendall(data)
+            client.shutdown(socket.SHUT_WR)
+            is_intact = received.read() == data
+            assert is_intact
+
+
+def test_the_relay_delays_datagrams_and_their_replies(relayed):
+    target, front = relayed
+    with (
+        socket.socket(type=socket.SOCK_DGRAM) as server,
+        socket.socket(type=socket.SOCK_DGRAM) as client,
+    ):
+        server.bind(target)
+        server.settimeout(60)
+        client.settimeout(60)
+        start = time.monotonic()
+        client.sendto(b"ping", front)
+        server.sendto(*server.recvfrom(10))
+        assert client.recvfrom(10) == (b"ping", front)
+        assert time.monotonic() - start >= 0.2
+
+
+def test_the_rate_is_measured_through_relays(measured):
+    figures = measured("relay", "--events", "10000", "--measure-queries", "q4")
+    assert list(figures) == ["q4", "geometric mean"]
+    assert all(it.values[0] > 0 for it in figures.values())

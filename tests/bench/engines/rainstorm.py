@@ -7,11 +7,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self, TextIO
 
+from host import free_ports
 from program import Rainstorm
 
 from ..options import PARALLELISM, Options
 from ..process import Process, Usage
 from ..queries import BLACKHOLE, Query
+from ..relay import HOST, Relay
 
 HASHING_SINK = f"{BLACKHOLE}, 'hash-rows' = 'true'"
 # A query waits for the INSERTs before it. In batch mode it starts no job of its own.
@@ -21,9 +23,19 @@ SET 'execution.runtime-mode' = 'batch'; SELECT 'finished' AS marker;
 STREAMING = "SET 'execution.runtime-mode' = 'streaming';"
 
 
+def relay_to(cluster: Rainstorm, node: str, delay_seconds: float) -> Relay:
+    """Starts a relay, whose address the node will advertise."""
+    (port,) = free_ports(1)
+    cluster.own_flags[node] = ["--advertise", f"{HOST}:{port}"]
+    return Relay(port, lambda: (HOST, int(cluster.addresses[node].split(":")[1])), delay_seconds)
+
+
 @dataclass(frozen=True)
 class Runner:
-    """A program and the way to run it. Without `workers`, the cluster is embedded."""
+    """A program and the way to run it. Without `workers`, the cluster is embedded.
+
+    With `relay_delay_seconds`, even of 0, each worker is reached through a relay.
+    """
 
     options: Options
     program: Path
@@ -31,6 +43,7 @@ class Runner:
     parallelism: int = PARALLELISM
     cores: int | None = None
     workers: int | None = None
+    relay_delay_seconds: float | None = None
     memory_limit_mib: int | None = None
     may_spill: bool = True
     sink: str = HASHING_SINK
@@ -68,6 +81,9 @@ class Runner:
             if self.workers:
                 cluster = stack.enter_context(self.cluster())
                 cluster.slots = self.parallelism // self.workers
+                if (delay := self.relay_delay_seconds) is not None:
+                    for number in range(self.workers):
+                        stack.enter_context(closing(relay_to(cluster, f"w{number + 1}", delay)))
                 cluster.start_cluster(workers=self.workers)
                 command += ["--master", cluster.addresses["m1"]]
                 nodes = [node.pid for node in cluster.nodes.values()]

@@ -36,6 +36,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "subtasks": ("rate of 64 subtasks over 2", scaling.subtasks),
     "growth": ("time per event at ten times the events", scaling.growth),
     "worker-cpu": ("CPU time per event on several workers over one", worker_cpu.measure),
+    "relay": ("rate through a relay that adds 2 ms over one without delay", scaling.relay),
     "spill": ("rate with a memory limit over none", spill.measure),
     "json-functions": ("JSON functions: rate over DuckDB's", json_functions.measure),
     "kafka": ("Kafka: CPU time over Flink's", kafka.measure),

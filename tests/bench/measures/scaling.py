@@ -1,4 +1,4 @@
-"""How the rate over generated events depends on cores, processes, checkpoints and size."""
+"""How the rate over generated events depends on cores, processes, delay, checkpoints and size."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -7,11 +7,12 @@ from ..engines.rainstorm import Runner
 from ..events import Events
 from ..process import Usage
 from ..results import Figure
-from .pairs import in_turns
+from .pairs import in_turns, mean_of
 
 EXCHANGING = ["q4", "q5", "q7", "q20"]
 GROWING = ["q0", "q4", "q5", "q7", "q8", "q11", "q17", "q20"]
 GROWTH = 10
+RELAY_DELAY_SECONDS = 0.002
 
 
 def compare(name: str, queries: list[str], first: Runner, second: Runner) -> Iterator[Figure]:
@@ -30,6 +31,17 @@ def cores(rainstorm: Runner) -> Iterator[Figure]:
 
 def workers(rainstorm: Runner) -> Iterator[Figure]:
     return compare("workers", EXCHANGING, rainstorm.but(workers=2), rainstorm.but(workers=1))
+
+
+def relay(rainstorm: Runner) -> Iterator[Figure]:
+    delayed, prompt = (
+        rainstorm.but(workers=2, relay_delay_seconds=it) for it in (RELAY_DELAY_SECONDS, 0)
+    )
+    figures = []
+    for figure in compare("relay", EXCHANGING, delayed, prompt):
+        figures.append(figure)
+        yield figure
+    yield mean_of("geometric mean", rainstorm.options.size_of("relay"), figures)
 
 
 def checkpoints(rainstorm: Runner) -> Iterator[Figure]:
