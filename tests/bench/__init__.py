@@ -6,6 +6,7 @@ docs/internals/benchmarks.md has the method. The modules, in the order in which 
     options      the command line
     queries      the SQL of sql-examples/nexmark
     events       the input files
+    tpch         the SQL, the data and the refreshes of TPC-H
     process      a measured child process
     relay        delays the traffic between nodes
     engines      one module for each engine

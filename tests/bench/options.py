@@ -18,9 +18,13 @@ ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
 MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
-MEASURES += ["views", "timeline", "many-views", "kafka-view", "tables", "s3", "masters", "sdfs"]
+MEASURES += ["views", "timeline", "many-views", "kafka-view", "tpch"]
+MEASURES += ["tables", "s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
 WORKER_COUNTS = ["2", "4", "8", "16"]
+TPCH_QUERIES = [f"q{number}" for number in range(1, 23)]
+# Below this scale, the generator repeats keys of partsupp.
+MIN_TPCH_SCALE = 0.01
 KAFKA_PARTS = ["q0", "q3", "q5", "q7", "q8", "latency"]
 # The default input of each measure, as a multiple of --events.
 SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", "growth"], 1.0)
@@ -56,6 +60,8 @@ class Options(argparse.Namespace):
     size: list[tuple[str, int]]
     spill_cases: list[str]
     worker_counts: list[str]
+    tpch_queries: list[str]
+    tpch_scale: float
     memory_limit: int
     seconds: int
     updates: int
@@ -109,6 +115,12 @@ def size(text: str) -> tuple[str, int]:
     return name, positive(number)
 
 
+def tpch_scale(text: str) -> float:
+    if not float(text) >= MIN_TPCH_SCALE:
+        raise argparse.ArgumentTypeError(f"expected at least {MIN_TPCH_SCALE}")
+    return float(text)
+
+
 def program(text: str) -> Path:
     if not os.path.isfile(text) or not os.access(text, os.X_OK):
         raise argparse.ArgumentTypeError(f"{text} is not a program")
@@ -156,6 +168,9 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     add("--spill-cases", type=list_of(SPILL_CASES), default=SPILL_CASES, metavar="LIST", help=cases)
     counts, text = list_of(WORKER_COUNTS), f"for worker-cpu: {', '.join(WORKER_COUNTS)}"
     add("--worker-counts", type=counts, default=WORKER_COUNTS, metavar="LIST", help=text)
+    queries = list_of(TPCH_QUERIES)
+    add("--tpch-queries", type=queries, default=TPCH_QUERIES, metavar="LIST", help="q1 to q22")
+    add("--tpch-scale", type=tpch_scale, default=1, metavar="FACTOR", help="default: %(default)s")
     limit = "for spill; default: %(default)s"
     add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
     for flag, value, text in [

@@ -7,18 +7,20 @@ import subprocess
 import time
 from contextlib import closing
 from dataclasses import replace
+from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import duckdb
+import psycopg
 import pytest
-from bench import agreement, compat, report
+from bench import agreement, compat, report, tpch
 from bench.engines.duckdb import timed_statement
-from bench.measures import MEASURES, delay, worker_cpu
+from bench.measures import MEASURES, delay, tpch_views, worker_cpu
 from bench.measures.pairs import mean_of
 from bench.options import MEASURES as MEASURE_NAMES
-from bench.options import command_line, parse_options
+from bench.options import TPCH_QUERIES, command_line, parse_options
 from bench.process import UnfinishedError, Usage
 from bench.queries import CLOCK_QUERY, NAMES, Query
 from bench.relay import HOST, Relay
@@ -293,4 +295,80 @@ def test_the_relay_delays_datagrams_and_their_replies(relayed):
 def test_the_rate_is_measured_through_relays(measured):
     figures = measured("relay", "--events", "10000", "--measure-queries", "q4")
     assert list(figures) == ["q4", "geometric mean"]
+    assert all(it.values[0] > 0 for it in figures.values())
+
+
+@pytest.fixture(scope="module")
+def tpch_data(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("tpch")
+    tpch.generate(0.01, directory)
+    return directory
+
+
+def loaded_duckdb(directory):
+    connection = tpch_views.open_duckdb(directory)
+    writes = tpch.Writes(connection.execute(tpch_views.SLICE_KEYS).fetchall(), 2)
+    connection.execute(";".join(writes.load()))
+    return connection, writes
+
+
+def test_each_tpch_query_has_rows_in_duckdb(tpch_data):
+    connection, _ = loaded_duckdb(tpch_data)
+    empty = [it for it in TPCH_QUERIES if not connection.execute(tpch.query(it, 0.01)).fetchall()]
+    assert empty == []
+
+
+def test_each_tpch_refresh_replaces_a_thousandth_of_the_orders(tpch_data):
+    connection, writes = loaded_duckdb(tpch_data)
+    for _ in range(4):
+        counts = [connection.execute(it).fetchone()[0] for it in writes.next_refresh()]
+        assert counts[0::2] == [15, 15] and min(counts[1::2]) > 15
+    orders = "SELECT count(*), count(DISTINCT o_orderkey) FROM orders"
+    assert connection.execute(orders).fetchall() == [(14_970, 14_970)]
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "agrees"),
+    [
+        ([("b", 1), (None, 2)], [(None, 2), ("b", 1)], True),
+        ([(Decimal("0.666666"),)], [(2 / 3,)], True),
+        ([(Decimal("0.666665"),)], [(2 / 3,)], False),
+        ([(Decimal("1"),)], [(2 / 3,)], False),
+        ([(Decimal("0.666666"),)], [(Decimal("0.666667"),)], False),
+        ([(None,)], [(0.0,)], False),
+        ([(1,), (1,)], [(1,)], False),
+        ([(1,)], [(1, 2)], False),
+    ],
+)
+def test_tpch_rows_may_differ_only_in_order_and_in_the_last_digit_of_a_quotient(
+    ours, theirs, agrees
+):
+    assert (tpch.difference(ours, theirs) == "") == agrees
+
+
+@pytest.mark.parametrize(
+    ("error", "details"),
+    [
+        (psycopg.errors.FeatureNotSupported("not yet"), "refused: not yet"),
+        (psycopg.errors.OutOfMemory("no memory"), "failed: no memory"),
+        (None, "wrong result after the load: 0 rows, but DuckDB has 1"),
+    ],
+)
+def test_a_tpch_query_without_the_right_rows_is_a_failed_figure(tpch_data, error, details):
+    def execute(_):
+        if error:
+            raise error
+        return SimpleNamespace(description=None)
+
+    options = parse_options(["--measures", "tpch"])
+    database = SimpleNamespace(rainstorm=SimpleNamespace(nodes={}))
+    ours = SimpleNamespace(execute=execute, cancel_safe=None)
+    benchmark = tpch_views.Benchmark(options, database, ours, tpch_views.open_duckdb(tpch_data))
+    state, refresh = benchmark.measure("q6")
+    assert (state.failed, state.details, state.values, refresh.values) == (True, details, [], [])
+
+
+def test_tpch_views_have_the_rows_of_duckdb_after_a_refresh(measured):
+    figures = measured("tpch", "--tpch-scale", "0.01", "--tpch-queries", "q1,q13")
+    assert [case.split(":")[0] for case in figures][::2] == ["q1", "q13", "geometric mean"]
     assert all(it.values[0] > 0 for it in figures.values())

@@ -20,6 +20,7 @@ from . import (
     spill,
     tables,
     timeline,
+    tpch_views,
     views,
     worker_cpu,
 )
@@ -45,6 +46,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "timeline": ("tables and views", timeline.measure),
     "many-views": ("small views of one table; the rows are views", many_views.measure),
     "kafka-view": ("a view of a topic: rows per second", kafka_view.measure),
+    "tpch": ("TPC-H as materialized views", tpch_views.measure),
     "tables": ("a table after many checkpoints", tables.measure),
     "s3": ("a scan of S3", s3.measure),
     "masters": ("the masters", sdfs.masters),
