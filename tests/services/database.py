@@ -30,9 +30,12 @@ class Database:
         self.rainstorm = rainstorm
         self.ports = {f"m{n + 1}": port for n, port in enumerate(free_ports(masters))}
         self.workers = [f"w{n + 1}" for n in range(workers)]
+        self.start()
+
+    def start(self) -> None:
         for name, port in self.ports.items():
-            rainstorm.own_flags[name] = ["--pg-listen", f"127.0.0.1:{port}"]
-        rainstorm.start_cluster(masters, workers)
+            self.rainstorm.own_flags[name] = ["--pg-listen", f"127.0.0.1:{port}"]
+        self.rainstorm.start_cluster(len(self.ports), len(self.workers))
 
     def address(self, master: str = "m1") -> str:
         return f"host=127.0.0.1 port={self.ports[master]}"
@@ -69,10 +72,11 @@ def is_fault(error: Any) -> bool:
 
 
 class Session:
-    """A client during faults. It connects to a random master whenever it has no connection."""
+    """A client during faults. Without a connection, it connects to `master` or a random master."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, master: str | None = None) -> None:
         self.database = database
+        self.masters = [master] if master else list(database.ports)
         self.connection: Connection = None
         # The number of its present connection. Each connection is a session of its own.
         self.number = 0
@@ -81,7 +85,7 @@ class Session:
         """Returns the rows of a statement, or None after a fault. It may then have taken effect."""
         try:
             if self.connection is None or self.connection.closed:
-                self.connection = self.database.connect(random.choice(list(self.database.ports)))
+                self.connection = self.database.connect(random.choice(self.masters))
                 self.number += 1
             cursor = self.connection.execute(sql)
             return list(cursor) if cursor.description else []
