@@ -21,8 +21,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
-use crate::link;
-
+/// The name of the protocol of links in a TLS handshake.
+pub(crate) const LINK_PROTOCOL: &[u8] = b"rainstorm-link/1";
 const SECRET_BYTES: usize = 32;
 /// The subject name of the certificate.
 const CERTIFICATE_NAME: &str = "rainstorm";
@@ -134,7 +134,7 @@ impl ClusterKey {
         let failed = |error: &dyn std::error::Error| KeyError::Crypto(error.to_string());
         let (identity, clients) = self.decoded().map_err(|error| failed(&error))?;
         let mut server = tls::server(identity, Some(clients)).map_err(|error| failed(&error))?;
-        server.alpn_protocols = vec![b"h2".to_vec(), link::PROTOCOL.to_vec()];
+        server.alpn_protocols = vec![b"h2".to_vec(), LINK_PROTOCOL.to_vec()];
         Ok(TlsAcceptor::from(Arc::new(server)))
     }
 
@@ -150,7 +150,7 @@ impl ClusterKey {
         let (identity, servers) = self.decoded().map_err(io::Error::other)?;
         let client = tls::client(Verify::IssuerAndName(servers), Some(identity));
         let mut client = client.map_err(io::Error::other)?;
-        client.alpn_protocols = vec![link::PROTOCOL.to_vec()];
+        client.alpn_protocols = vec![LINK_PROTOCOL.to_vec()];
         let name = CERTIFICATE_NAME.try_into().map_err(io::Error::other)?;
         TlsConnector::from(Arc::new(client)).connect(name, socket).await
     }

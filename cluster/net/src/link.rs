@@ -13,10 +13,9 @@ use tokio_rustls::server::TlsStream;
 use tonic::Request;
 
 use crate::dial::{CONNECT_TIMEOUT, Caller};
+use crate::key::LINK_PROTOCOL;
 use crate::refusals::Refusals;
 
-/// The name of the protocol in a TLS handshake.
-pub(crate) const PROTOCOL: &[u8] = b"rainstorm-link/1";
 /// The first byte of a link. No HTTP request or TLS handshake begins with it.
 const FIRST_BYTE: u8 = 1;
 /// How long a caller may take to say who it is.
@@ -80,7 +79,7 @@ impl<F: Fn(Box<dyn Duplex>) + Clone + Send + Sync + 'static> Links<F> {
         connections: impl Stream<Item = io::Result<TlsStream<TcpStream>>>,
     ) -> impl Stream<Item = io::Result<TlsStream<TcpStream>>> {
         connections.try_filter_map(move |connection| {
-            let is_link = connection.get_ref().1.alpn_protocol() == Some(PROTOCOL);
+            let is_link = connection.get_ref().1.alpn_protocol() == Some(LINK_PROTOCOL);
             future::ok(self.take_if(is_link, connection))
         })
     }

@@ -13,8 +13,8 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::state::StateSpool;
 use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::task::{
-    ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics,
-    share_splits, wire_groups,
+    ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskChannels, TaskCommand, TaskId,
+    TaskMetrics, share_splits, wire_groups,
 };
 use rainstorm_engine::{Error, JobId, Result, StageId};
 use rainstorm_jobs::codec::decode_graph;
@@ -73,23 +73,7 @@ pub(crate) fn build(
     let splits = splits_by_task(&request.splits);
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
 
-    let (mut outgoing, mut incoming) = (Vec::new(), HashMap::new());
-    let (uses_links, is_alone) = (request.uses_links, placement.is_alone());
-    let channels = wire_groups(
-        &graph,
-        |task| placement.is_here(task),
-        |task| (&placement.peers[&task].worker, (!uses_links && !is_alone).then_some(task)),
-        |channel, end| match end {
-            RemoteEnd::Comes(sender) => {
-                incoming.insert(channel, sender);
-            }
-            RemoteEnd::Leaves(receiver) => {
-                let peer = placement.receiver_of(&graph, channel);
-                outgoing.push(Outgoing { channel, receiver, peer, uses_links });
-            }
-        },
-    );
-
+    let (channels, outgoing, incoming) = wire(&graph, &placement, request.uses_links);
     let state_directory = state_directory(&request.state_directory)?;
     let (mut commands, mut metrics) = (BTreeMap::new(), BTreeMap::new());
     let mut results = Results::default();
@@ -130,6 +114,31 @@ pub(crate) fn build(
         results: results.queue,
         state_directory,
     })
+}
+
+/// Creates the channels of the local tasks, and the ends that lead to and come from other workers.
+fn wire(
+    graph: &JobGraph,
+    placement: &Placement,
+    uses_links: bool,
+) -> (BTreeMap<TaskId, TaskChannels>, Vec<Outgoing>, HashMap<ChannelId, Sender>) {
+    let (mut outgoing, mut incoming) = (Vec::new(), HashMap::new());
+    let is_alone = placement.is_alone();
+    let channels = wire_groups(
+        graph,
+        |task| placement.is_here(task),
+        |task| (&placement.peers[&task].worker, (!uses_links && !is_alone).then_some(task)),
+        |channel, end| match end {
+            RemoteEnd::Comes(sender) => {
+                incoming.insert(channel, sender);
+            }
+            RemoteEnd::Leaves(receiver) => {
+                let peer = placement.receiver_of(graph, channel);
+                outgoing.push(Outgoing { channel, receiver, peer, uses_links });
+            }
+        },
+    );
+    (channels, outgoing, incoming)
 }
 
 /// Parses the directory of a job's state files.
