@@ -154,18 +154,20 @@ impl Client {
             Command::CopyOut(query, format) => {
                 let execution = self.execute(query, values).await?;
                 let cursor = self.rows_of(execution).await?;
-                let rows = copy::send(cursor, format, &mut self.out).await?;
+                let rows = Box::pin(copy::send(cursor, format, &mut self.out)).await?;
                 return Ok(Started::Done(format!("COPY {rows}")));
             }
             Command::CopyIn(table, format) => {
                 self.transaction.iter_mut().for_each(|it| it.has_written = true);
                 let zone = Settings::zone(&self.session);
                 let import = Import::start((table, format), zone, &mut self.session, &mut self.out);
-                self.import = Some(import.await?);
+                self.import = Some(Box::pin(import).await?);
                 return Ok(Started::Importing);
             }
             Command::Declare { name, is_held, query } => {
-                self.declare(name, *is_held, query, values).await.map(|()| "DECLARE CURSOR")?
+                Box::pin(self.declare(name, *is_held, query, values))
+                    .await
+                    .map(|()| "DECLARE CURSOR")?
             }
             Command::Close(name) => {
                 // A cursor that has failed is closed already, and drivers close it again.

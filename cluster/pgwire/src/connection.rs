@@ -50,7 +50,7 @@ impl Connection {
                 query = Some(Query::default());
             }
             let must_flush = matches!(message, Frontend::Flush(_));
-            let answer = Box::pin(answer(message, &mut client, &mut extended, &mut query));
+            let answer = answer(message, &mut client, &mut extended, &mut query);
             let answered = tokio::select! {
                 biased;
                 () = backend.cancelled.notified() => {
@@ -80,6 +80,7 @@ impl Connection {
 /// The statements of a simple query that have not run yet. They wait while a COPY gets its data.
 type Query = std::vec::IntoIter<Command>;
 
+/// Each large future is boxed alone, so that a small message does not pay for copying it.
 async fn answer(
     message: Frontend,
     client: &mut Client,
@@ -87,9 +88,10 @@ async fn answer(
     query: &mut Option<Query>,
 ) -> Result<()> {
     if let Some(import) = client.import.take() {
-        client.import = import.receive(message, &mut client.session, &mut client.out).await?;
+        client.import =
+            Box::pin(import.receive(message, &mut client.session, &mut client.out)).await?;
         let Some(query) = query else { return Ok(()) };
-        return run(query, client).await;
+        return Box::pin(run(query, client)).await;
     }
     match message {
         Frontend::Query(text) => {
@@ -97,12 +99,12 @@ async fn answer(
             if query.as_slice().is_empty() {
                 return client.out.send(&EmptyQueryResponse::new());
             }
-            run(query, client).await
+            Box::pin(run(query, client)).await
         }
-        Frontend::Parse(parse) => extended.parse(parse, client).await,
+        Frontend::Parse(parse) => Box::pin(extended.parse(parse, client)).await,
         Frontend::Bind(bind) => extended.bind(bind, client),
-        Frontend::Describe(describe) => extended.describe(describe, client).await,
-        Frontend::Execute(execute) => extended.execute(execute, client).await,
+        Frontend::Describe(describe) => Box::pin(extended.describe(describe, client)).await,
+        Frontend::Execute(execute) => Box::pin(extended.execute(execute, client)).await,
         Frontend::Close(close) => extended.close(close, client),
         // The protocol ignores the rest of a COPY that has failed.
         Frontend::Sync(_)

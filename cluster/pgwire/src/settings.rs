@@ -3,6 +3,7 @@
 //! Two of them stand for settings of the session. The others are either fixed, or are stored and
 //! have no effect.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
@@ -74,19 +75,26 @@ pub(super) struct Settings {
     defaults: BTreeMap<String, String>,
     stored: BTreeMap<&'static str, String>,
     /// The values that the client was last told.
-    reported: BTreeMap<&'static str, String>,
+    reported: [Option<String>; REPORTED],
 }
 
 impl Settings {
     pub(super) fn get(&self, session: &Session, name: &str) -> String {
-        let Some((name, default, effect)) = find(name) else { return String::new() };
+        find(name).map(|known| self.value(session, known).into_owned()).unwrap_or_default()
+    }
+
+    fn value<'a>(
+        &'a self,
+        session: &'a Session,
+        (name, default, effect): (&'static str, &'static str, Effect),
+    ) -> Cow<'a, str> {
         let value = match effect {
             Alias(key) => session.setting(key),
             Fixed(_) | Stored => self.stored.get(name).map(String::as_str),
         };
         let value = value.unwrap_or(default);
         let opposite = if name == TIME_ZONE { opposite_offset(value) } else { None };
-        opposite.unwrap_or_else(|| value.to_owned())
+        opposite.map_or(Cow::Borrowed(value), Cow::Owned)
     }
 
     pub(super) fn zone(session: &Session) -> Zone {
@@ -148,10 +156,11 @@ impl Settings {
 
     /// Tells the client the values that it does not know yet.
     pub(super) fn report(&mut self, session: &Session, out: &mut Writer) -> Result<()> {
-        for (name, ..) in &KNOWN[..REPORTED] {
-            let value = self.get(session, name);
-            if self.reported.insert(name, value.clone()).as_ref() != Some(&value) {
-                out.send(&ParameterStatus::new((*name).to_owned(), c_string(&value)))?;
+        for (index, known) in KNOWN[..REPORTED].iter().enumerate() {
+            let value = self.value(session, *known);
+            if self.reported[index].as_deref() != Some(&*value) {
+                out.send(&ParameterStatus::new(known.0.to_owned(), c_string(&value)))?;
+                self.reported[index] = Some(value.into_owned());
             }
         }
         Ok(())

@@ -143,11 +143,15 @@ pub(crate) struct VisibleRows {
 }
 
 impl VisibleRows {
-    /// Copies some columns of the rows at ascending places.
+    /// Returns some columns of the rows at ascending places. A single row is not copied.
     pub(crate) fn columns_at(&self, places: &[Place], columns: &[usize]) -> Result<Vec<ArrayRef>> {
         if places.is_empty() {
             let empty = |column: &usize| new_empty_array(self.schema.field(*column).data_type());
             return Ok(columns.iter().map(empty).collect());
+        }
+        if let [(segment, row)] = *places {
+            let rows = &self.segments[segment].rows;
+            return Ok(columns.iter().map(|column| rows.column(*column).slice(row, 1)).collect());
         }
         gather(&self.segments, places, columns.iter().copied())
     }

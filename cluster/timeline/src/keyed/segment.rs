@@ -106,9 +106,11 @@ pub(super) fn locate(segments: &[Arc<Segment>], id: RowId) -> Option<Place> {
     let position = segments.partition_point(|segment| segment.ids[0] <= id).checked_sub(1)?;
     let ids = &segments[position].ids;
     // The ids of a segment are consecutive until it loses rows.
-    let guess = (id - ids[0]) as usize;
-    let row = if ids.get(guess) == Some(&id) { guess } else { ids.binary_search(&id).ok()? };
-    Some((position, row))
+    if ids[ids.len() - 1] - ids[0] < ids.len() as u64 {
+        let row = (id - ids[0]) as usize;
+        return (row < ids.len()).then_some((position, row));
+    }
+    Some((position, ids.binary_search(&id).ok()?))
 }
 
 /// Copies some columns of the rows at ascending places, of which there is at least one.

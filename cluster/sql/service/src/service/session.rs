@@ -169,6 +169,15 @@ impl Session {
         if let Some(answered) = self.repeat_lookup(statement, values).await {
             return answered;
         }
+        // A lookup does not pay for copying this large future.
+        Box::pin(self.execute_other(statement, values)).await
+    }
+
+    async fn execute_other(
+        &mut self,
+        statement: &StatementText,
+        values: &[Value],
+    ) -> Result<Execution> {
         if let Some(answered) = Box::pin(self.repeat_insert(statement, values)).await {
             return answered;
         }
