@@ -17,7 +17,7 @@ use crate::exchange::Encoder;
 /// Sends a channel's messages until the other worker has accepted the end marker. After a message, the
 /// next one waits for up to `linger` to become full.
 ///
-/// If a task stops without an end marker, this keeps the lane open. The task reports its own failure,
+/// If a task stops before its end marker, this keeps the lane open. The task reports its own failure,
 /// and the other worker must not mistake it for a broken connection.
 ///
 /// # Errors
