@@ -5,6 +5,7 @@ use arrow::compute::SortOptions;
 use arrow::datatypes::FieldRef;
 use hashbrown::hash_table::Entry;
 use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::{Error, Result};
 
 use super::pages::{ArenaRef, ByteArena, Pages};
@@ -57,12 +58,15 @@ impl GroupTable {
     }
 
     /// Creates an empty table of whole rows, which are equal only if identical: -0.0 differs from
-    /// 0.0.
+    /// 0.0. Rows without strings are encoded compactly too, since a table has many.
     ///
     /// # Errors
     /// `Invalid` if a column type has no row format.
     pub(crate) fn of_rows(columns: &[FieldRef]) -> Result<Self> {
-        Ok(Self { joins_floats: false, ..Self::new(columns)? })
+        let fields = columns.iter().map(|it| (it.data_type().clone(), SortOptions::default()));
+        let table = Self::new(columns)?;
+        let compact = RowCodec::compact(&fields.collect::<Vec<_>>()).filter(|_| table.has_keys());
+        Ok(Self { joins_floats: false, codec: compact.or(table.codec), ..table })
     }
 
     /// Returns an exclusive upper bound on the ids.
@@ -81,11 +85,63 @@ impl GroupTable {
         hashes: &[u64],
         found: &mut Vec<u32>,
     ) -> Result<()> {
+        self.intern_up_to(usize::MAX, rows, keys, hashes, found).map(drop)
+    }
+
+    /// Like [`intern`](Self::intern), for hashes that several keys may share. Returns false, and
+    /// stops, at a key whose hash has more than `others_max` other keys.
+    pub(crate) fn intern_up_to(
+        &mut self,
+        others_max: usize,
+        rows: usize,
+        keys: &[ArrayRef],
+        hashes: &[u64],
+        found: &mut Vec<u32>,
+    ) -> Result<bool> {
         found.clear();
-        let Some(codec) = &mut self.codec else {
+        if !self.encode(keys)? {
             found.resize(rows, 0);
-            return Ok(());
-        };
+            return Ok(true);
+        }
+        Ok(self.intern_encoded(others_max, &hashes[..rows], found))
+    }
+
+    /// Like [`intern`](Self::intern), for a table that has been [rehashed](Self::rehash).
+    pub(crate) fn intern_by_bytes(
+        &mut self,
+        rows: usize,
+        keys: &[ArrayRef],
+        found: &mut Vec<u32>,
+    ) -> Result<()> {
+        found.clear();
+        self.encode(keys)?;
+        if let Some(codec) = &self.codec {
+            let hashes: Vec<u64> = (0..rows).map(|row| hash_bytes(codec.row(row))).collect();
+            self.intern_encoded(usize::MAX, &hashes, found);
+        }
+        found.resize(rows, 0);
+        Ok(())
+    }
+
+    /// Replaces the hash of each key by that of its encoding.
+    pub(crate) fn rehash(&mut self) {
+        let old = std::mem::take(&mut self.ids);
+        for id in old.iter() {
+            let hash = hash_bytes(self.arena.get(self.places[*id as usize]));
+            self.hashes[*id as usize] = hash;
+            self.ids.entry(hash, |_| false, |id| self.hashes[*id as usize]).insert(*id);
+        }
+    }
+
+    /// Returns the ids of the keys with a hash.
+    #[inline]
+    pub(crate) fn ids_with_hash(&self, hash: u64) -> impl Iterator<Item = u32> {
+        self.ids.iter_hash(hash).copied().filter(move |id| self.hashes[*id as usize] == hash)
+    }
+
+    /// Encodes a batch of keys. Returns false if there are no key columns.
+    fn encode(&mut self, keys: &[ArrayRef]) -> Result<bool> {
+        let Some(codec) = &mut self.codec else { return Ok(false) };
         let normal: Vec<ArrayRef>;
         let keys = if self.joins_floats {
             normal = keys.iter().map(normalise).collect();
@@ -96,17 +152,24 @@ impl GroupTable {
         codec
             .encode(keys, None)
             .map_err(|error| Error::compute("encode the keys of groups", error))?;
-        found.reserve(rows);
+        Ok(true)
+    }
+
+    fn intern_encoded(&mut self, others_max: usize, hashes: &[u64], found: &mut Vec<u32>) -> bool {
+        let Some(codec) = &self.codec else { return true };
+        found.reserve(hashes.len());
         self.ids.warm(hashes);
-        for (row, hash) in hashes[..rows].iter().enumerate() {
-            let key = codec.row(row);
+        for (row, hash) in hashes.iter().enumerate() {
+            let (key, mut others) = (codec.row(row), 0);
             let (places, arena, known) = (&self.places, &self.arena, &self.hashes);
             let same = |id: &u32| {
                 let id = *id as usize;
+                others += usize::from(known[id] == *hash);
                 known[id] == *hash && arena.get(places[id]) == key
             };
             let id = match self.ids.entry(*hash, same, |id| known[*id as usize]) {
                 Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(_) if others > others_max => return false,
                 Entry::Vacant(entry) => {
                     let id = self.free.pop().unwrap_or(known.len() as u32);
                     entry.insert(id);
@@ -123,7 +186,7 @@ impl GroupTable {
             };
             found.push(id);
         }
-        Ok(())
+        true
     }
 
     /// Returns the keys of ids.
@@ -154,7 +217,7 @@ impl GroupTable {
     pub(crate) fn is_live(&self, id: u32) -> bool {
         // A freed id has an empty key, which is rare for a live one.
         self.free.is_empty()
-            || self.places[id as usize].length() > 0
+            || !self.places[id as usize].is_empty()
             || self.ids.find(self.hash(id), |other| *other == id).is_some()
     }
 
@@ -164,7 +227,7 @@ impl GroupTable {
         if let Ok(entry) = self.ids.find_entry(hash, |other| *other == id) {
             entry.remove();
             self.free.push(id);
-            self.gaps_bytes += std::mem::take(&mut self.places[id as usize]).length();
+            self.gaps_bytes += self.arena.get(std::mem::take(&mut self.places[id as usize])).len();
             if self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.arena.len_bytes() / 2 {
                 self.compact();
             }

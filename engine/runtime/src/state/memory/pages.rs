@@ -8,8 +8,9 @@ use std::ops::{Index, IndexMut};
 
 const PAGE_BITS: u32 = 16;
 const PAGE_ITEMS: usize = 1 << PAGE_BITS;
+const OFFSET_BITS: u32 = 20;
 /// The size of a page of byte strings, unless a single string is longer.
-const PAGE_BYTES: usize = 1 << 20;
+const PAGE_BYTES: usize = (1 << OFFSET_BITS) - 1;
 
 /// A paged vector, usually with one value per group id.
 #[derive(Debug)]
@@ -91,25 +92,27 @@ pub(crate) struct ByteArena {
     pages: Vec<Vec<u8>>,
 }
 
-/// The location of a byte string in its arena.
+/// The location of a byte string in its arena: from the highest bits, its page, start and length.
+/// The length [`PAGE_BYTES`] stands for a whole page of any size.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ArenaRef {
-    page: u32,
-    start: u32,
-    length: u32,
-}
+pub(crate) struct ArenaRef(u64);
 
 impl ArenaRef {
-    /// Returns the length in bytes.
-    pub(crate) fn length(self) -> usize {
-        self.length as usize
+    fn new(page: usize, start: usize, length: usize) -> Self {
+        let start = (page as u64) << OFFSET_BITS | start as u64;
+        Self(start << OFFSET_BITS | length.min(PAGE_BYTES) as u64)
+    }
+
+    /// Returns whether the string has no bytes.
+    pub(crate) fn is_empty(self) -> bool {
+        self.0 as usize & PAGE_BYTES == 0
     }
 }
 
 impl ByteArena {
-    /// Appends a byte string of less than 4 GiB.
+    /// Appends a byte string.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> ArenaRef {
-        let has_room = |page: &Vec<u8>| page.is_empty() || page.len() + bytes.len() <= PAGE_BYTES;
+        let has_room = |page: &Vec<u8>| page.is_empty() || page.len() + bytes.len() < PAGE_BYTES;
         if !self.pages.last().is_some_and(has_room) {
             // Only the first page grows gradually.
             let capacity = if self.pages.is_empty() { 0 } else { PAGE_BYTES.max(bytes.len()) };
@@ -117,16 +120,20 @@ impl ByteArena {
         }
         let index = self.pages.len() - 1;
         let page = &mut self.pages[index];
-        let start = page.len() as u32;
+        let start = page.len();
         page.extend_from_slice(bytes);
-        ArenaRef { page: index as u32, start, length: bytes.len() as u32 }
+        ArenaRef::new(index, start, bytes.len())
     }
 
     /// Returns the byte string at `place`.
     #[inline]
     pub(crate) fn get(&self, place: ArenaRef) -> &[u8] {
-        let start = place.start as usize;
-        &self.pages[place.page as usize][start..start + place.length as usize]
+        let page = &self.pages[(place.0 >> (2 * OFFSET_BITS)) as usize];
+        let start = (place.0 >> OFFSET_BITS) as usize & PAGE_BYTES;
+        match place.0 as usize & PAGE_BYTES {
+            PAGE_BYTES => page,
+            length => &page[start..start + length],
+        }
     }
 
     /// Returns the total length of all byte strings.

@@ -70,6 +70,12 @@ impl<T> PartitionedTable<T> {
         self.parts[self.part_of(hash)].find(hash, is_same)
     }
 
+    /// See [`HashTable::iter_hash`].
+    #[inline]
+    pub(crate) fn iter_hash(&self, hash: u64) -> impl Iterator<Item = &T> {
+        self.parts[self.part_of(hash)].iter_hash(hash)
+    }
+
     /// Prefetches the buckets of `hashes` if the table is large. A loop that does nothing else lets
     /// the CPU overlap the cache misses.
     pub(crate) fn warm(&self, hashes: &[u64]) {

@@ -33,10 +33,15 @@ impl RowBytes {
         RankedRow { place: self.arena.push(row), copies }
     }
 
+    /// Marks the bytes of a row as garbage.
+    fn release(&mut self, place: ArenaRef) {
+        self.gaps_bytes += self.get(place).len();
+    }
+
     /// Marks the bytes of a group's rows as garbage.
     pub(crate) fn forget(&mut self, group: &RankedRows) {
         group.visit(|row| {
-            self.gaps_bytes += row.place.length();
+            self.release(row.place);
             true
         });
     }
@@ -144,7 +149,7 @@ impl RankedRows {
                 one.copies += copies;
                 let added = *one;
                 if added.copies == 0 {
-                    bytes.gaps_bytes += added.place.length();
+                    bytes.release(added.place);
                     *self = Self::None;
                 }
                 added
@@ -182,7 +187,7 @@ impl RankedRows {
             return;
         }
         // Its bytes remain until the arena is compacted.
-        bytes.gaps_bytes += last.place.length();
+        bytes.release(last.place);
         match self {
             Self::Many(many) if many.rows > 1 => {
                 many.rows -= 1;
@@ -261,7 +266,7 @@ impl ManyRows {
                 run[index].copies += copies;
                 let added = run[index];
                 if added.copies == 0 {
-                    bytes.gaps_bytes += run.remove(index).place.length();
+                    bytes.release(run.remove(index).place);
                     self.rows -= 1;
                     if run.is_empty() {
                         self.runs.remove(at);

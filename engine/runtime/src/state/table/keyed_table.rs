@@ -71,11 +71,22 @@ impl KeyedTable {
         hashes: &[u64],
         found: &mut Vec<u32>,
     ) -> Result<()> {
-        self.keys.intern(rows, keys, hashes, found)?;
+        self.intern_with(|table| table.intern(rows, keys, hashes, found))
+    }
+
+    /// Lets a function add keys.
+    pub(crate) fn intern_with<T>(&mut self, add: impl FnOnce(&mut GroupTable) -> T) -> T {
+        let added = add(&mut self.keys);
         if self.ttl.is_some() {
             self.written.grow(self.keys.id_bound(), || UNKNOWN);
         }
-        Ok(())
+        added
+    }
+
+    /// See [`GroupTable::ids_with_hash`].
+    #[inline]
+    pub(crate) fn ids_with_hash(&self, hash: u64) -> impl Iterator<Item = u32> {
+        self.keys.ids_with_hash(hash)
     }
 
     /// Hashes the keys and returns their ids, as [`intern`](Self::intern) finds them.

@@ -118,7 +118,7 @@ fn groups_are_forgotten_at_the_end_and_are_not_emitted_again_after_a_restore() {
 
 #[test]
 fn a_large_state_is_written_in_pieces_that_make_up_the_whole() {
-    const GROUPS: i64 = 700_000;
+    const GROUPS: i64 = 900_000;
     let aggregates = || vec![distinct(call("n:int", count_udaf(), &[("v", 1)]))];
     let spec = || GroupAggregateSpec {
         keys: vec![0],
@@ -144,9 +144,9 @@ fn a_large_state_is_written_in_pieces_that_make_up_the_whole() {
     restored.batch_at(0, rows());
     restored.flush();
     restored.expect("");
-    restored.rows("+ 0 -1\n+ 699999 -1");
+    restored.rows("+ 0 -1\n+ 899999 -1");
     restored.flush();
-    restored.expect("- 0 1\n+ 0 2\n- 699999 1\n+ 699999 2");
+    restored.expect("- 0 1\n+ 0 2\n- 899999 1\n+ 899999 2");
 }
 
 #[test]
