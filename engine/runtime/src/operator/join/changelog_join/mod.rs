@@ -1,10 +1,10 @@
 //! `ChangelogJoin`: streams joined without a time bound.
 
 mod counting;
+mod moving_bound;
 mod transitions;
 
 use arrow::array::BooleanArray;
-use arrow::compute::filter_record_batch;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{ChangelogJoinSpec, OperatorNode};
 use rainstorm_core::hash::hash_keys;
@@ -12,13 +12,14 @@ use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
 use self::counting::Counting;
+use self::moving_bound::MovingBound;
 use self::transitions::{Transitions, update_match_counts};
 use super::probe::cursor::Cursor;
 use super::probe::keys::without_nulls;
 use super::probe::pairs::Pairs;
 use super::probe::repeats::Repeats;
 use super::probe::shape::{JoinShape, Role};
-use super::probe::weights::{changed, retractions_first, weighted};
+use super::probe::weights::{changed, retractions_first};
 use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::store::eviction::WatermarkEviction;
 use super::store::side::{InputRows, SideStore, StoredRows};
@@ -49,6 +50,7 @@ pub(crate) struct ChangelogJoin {
     probing: Option<Probing>,
     repeats: Repeats,
     counting: Option<Counting>,
+    moving_bound: Option<MovingBound>,
     backlog: Backlog,
     /// Whether the input is ending, so that no work may be deferred.
     is_ending: bool,
@@ -65,6 +67,8 @@ struct Probing {
     alone: Option<Batch>,
     /// The number of matches of each row, if the side is tracked.
     found: Vec<u32>,
+    /// The only stored rows that it needs as candidates, if it [moves a bound](moving_bound).
+    crossing: Option<Vec<u32>>,
     rest: Rest,
 }
 
@@ -103,6 +107,7 @@ impl ChangelogJoin {
         let sides = [store(0)?, store(1)?];
         Ok(Self {
             counting: Counting::new(&shape, spec.filter.as_ref(), &sides[1]),
+            moving_bound: MovingBound::new(spec, &shape),
             repeats: Repeats::default(),
             sides,
             shape,
@@ -126,7 +131,8 @@ impl ChangelogJoin {
     fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
         let Some((side, mut batch)) = self.backlog.batches.pop_front() else { return Ok(None) };
         let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
-        if self.is_counting() {
+        if self.is_counting() || self.moving_bound.is_some() && MovingBound::may_move(side, &batch)
+        {
             return Ok(Some((side, batch, hashes)));
         }
         self.sides[1 - side].prepare(hashes.len());
@@ -156,7 +162,9 @@ impl ChangelogJoin {
         } else {
             Rest::Pairs(Cursor::default(), 0)
         };
-        self.probing = Some(Probing { side, incoming, alone, found, rest });
+        let bound = self.moving_bound.as_mut().filter(|_| side == 1);
+        let crossing = bound.and_then(|it| it.crossing(&incoming, &self.sides[0], &self.shape));
+        self.probing = Some(Probing { side, incoming, alone, found, crossing, rest });
         Ok(())
     }
 
@@ -165,8 +173,9 @@ impl ChangelogJoin {
         let (side, hashes) = (probing.side, &probing.incoming.hashes);
         match &mut probing.rest {
             Rest::Pairs(cursor, formed) => {
-                let find = |row: usize, pairs: &mut Pairs| {
-                    self.sides[1 - side].find(hashes[row], |it| pairs.push(row as u32, it));
+                let find = |row: usize, pairs: &mut Pairs| match &probing.crossing {
+                    Some(stored) => stored.iter().for_each(|it| pairs.push(row as u32, *it)),
+                    None => self.sides[1 - side].find(hashes[row], |it| pairs.push(row as u32, it)),
                 };
                 if let Some(mut pairs) = cursor.next(hashes.len(), find) {
                     *formed += pairs.len();
@@ -236,34 +245,6 @@ impl ChangelogJoin {
         };
         let weights = weights.map(|weights| weights.values().to_vec());
         Ok((InputRows { rows, hashes, weights, ids: Vec::new() }, alone))
-    }
-
-    /// Emits the probing rows of this `weight` that appear alone.
-    fn emit_alone(
-        &self,
-        side: usize,
-        incoming: &InputRows,
-        weight: i8,
-        has_match: impl Fn(usize) -> bool,
-        out: &mut Output,
-    ) -> Result<()> {
-        let role = self.shape.roles[side];
-        if !role.is_tracked() || (weight < 0 && incoming.weights.is_none()) {
-            return Ok(());
-        }
-        for mark in [false, true].into_iter().filter(|mark| role.is_alone(*mark)) {
-            let comes = |row| Some(incoming.weight(row) == weight && has_match(row) == mark);
-            let mask: BooleanArray = (0..incoming.rows.num_rows()).map(comes).collect();
-            if mask.true_count() > 0 {
-                let rows = filter_record_batch(&incoming.rows, &mask)
-                    .map_err(|error| Error::compute("divide the rows of a join", error))?;
-                out.push(weighted(
-                    self.shape.marked(self.shape.alone(side, &rows)?, mark)?,
-                    weight,
-                )?)?;
-            }
-        }
-        Ok(())
     }
 
     /// Verifies candidate pairs and emits the resulting changes.
@@ -341,7 +322,17 @@ impl ChangelogJoin {
             found.retain(|found| *found == 0);
         }
         self.sides[side].keep(&incoming, &found, self.now)?;
+        if let Some(bound) = self.moving_bound.as_mut().filter(|_| side == 0) {
+            let left = &self.sides[0];
+            bound.update(&incoming.rows, &left.numbers_of_last(&incoming), left);
+        }
         self.index_stored(side, &incoming)
+    }
+
+    /// Drops the indexes that are derived from the stored rows. They are rebuilt when needed.
+    fn clear_indexes(&mut self) {
+        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+        self.moving_bound.iter_mut().for_each(MovingBound::clear);
     }
 
     /// Visits the stored rows of both sides, with their layout.
@@ -387,10 +378,10 @@ impl Operator for ChangelogJoin {
     }
 
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
-        for side in &mut self.sides {
-            if side.next_sweep().is_some_and(|sweep| sweep <= now) {
-                side.sweep(now);
-                self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+        for side in 0..2 {
+            if self.sides[side].next_sweep().is_some_and(|sweep| sweep <= now) {
+                self.sides[side].sweep(now);
+                self.clear_indexes();
             }
         }
         self.now = now;
@@ -409,7 +400,7 @@ impl Operator for ChangelogJoin {
 
     fn end(&mut self, port: usize, _out: &mut Output) -> Result<()> {
         self.has_ended[port] = true;
-        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+        self.clear_indexes();
         for side in 0..2 {
             if self.is_over(1 - side) {
                 self.sides[side].forget_appended();
@@ -445,7 +436,7 @@ impl Operator for ChangelogJoin {
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.eviction.iter_mut().try_for_each(|it| it.late_filter.watermarks.restore(state))?;
-        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+        self.clear_indexes();
         self.each_side(|store, backlog, side| {
             backlog.read(side, state)?;
             store.read(side, state)
@@ -466,6 +457,7 @@ impl Operator for ChangelogJoin {
         self.sides.iter().map(SideStore::memory_bytes).sum::<usize>()
             + self.backlog.memory_bytes()
             + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
+            + self.moving_bound.as_ref().map_or(0, MovingBound::memory_bytes)
     }
 
     fn expect_unmatched(&mut self) {

@@ -1,6 +1,9 @@
-//! Stored rows that gain their first match or lose their last.
+//! Rows that appear alone in the output: new ones, and stored ones that gain their first match or lose
+//! their last.
 
-use rainstorm_core::Result;
+use arrow::array::BooleanArray;
+use arrow::compute::filter_record_batch;
+use rainstorm_core::{Error, Result};
 
 use super::ChangelogJoin;
 use crate::operator::Output;
@@ -44,6 +47,34 @@ pub(super) fn update_match_counts(
 }
 
 impl ChangelogJoin {
+    /// Emits the probing rows of this `weight` that appear alone.
+    pub(super) fn emit_alone(
+        &self,
+        side: usize,
+        incoming: &InputRows,
+        weight: i8,
+        has_match: impl Fn(usize) -> bool,
+        out: &mut Output,
+    ) -> Result<()> {
+        let role = self.shape.roles[side];
+        if !role.is_tracked() || (weight < 0 && incoming.weights.is_none()) {
+            return Ok(());
+        }
+        for mark in [false, true].into_iter().filter(|mark| role.is_alone(*mark)) {
+            let comes = |row| Some(incoming.weight(row) == weight && has_match(row) == mark);
+            let mask: BooleanArray = (0..incoming.rows.num_rows()).map(comes).collect();
+            if mask.true_count() > 0 {
+                let rows = filter_record_batch(&incoming.rows, &mask)
+                    .map_err(|error| Error::compute("divide the rows of a join", error))?;
+                out.push(weighted(
+                    self.shape.marked(self.shape.alone(side, &rows)?, mark)?,
+                    weight,
+                )?)?;
+            }
+        }
+        Ok(())
+    }
+
     /// With a `weight` of -1, retracts the previous output of the rows. With 1, emits their new
     /// output.
     pub(super) fn emit_transitions(

@@ -1,4 +1,4 @@
-//! Recognises the join predicates that the planner generates for IN and NOT IN.
+//! Recognises the join predicates that have an index: those of IN and NOT IN, and inequalities.
 
 use std::sync::Arc;
 
@@ -41,19 +41,13 @@ impl Comparison {
         let mut comparison = Self { needs_null, ..Self::default() };
         let left_columns = schemas[0].fields().len();
         for equality in split_conjunction(equalities) {
-            let [one, other] = operands_of(equality, Operator::Eq)?;
-            let (left, right) = match [one, other].map(|it| side_of(it, left_columns)) {
-                [Some(0), Some(1)] => (one, other),
-                [Some(1), Some(0)] => (other, one),
-                _ => return None,
-            };
-            let right = shifted(right, left_columns)?;
+            let [left, right] = by_side(operands_of(equality, Operator::Eq)?, left_columns)?;
             let field = left.return_field(&schemas[0]).ok()?;
             let data_type = right.data_type(&schemas[1]).ok()?;
             if *field.data_type() != data_type || !is_plain(&data_type) {
                 return None;
             }
-            comparison.operands[0].push(Arc::clone(left));
+            comparison.operands[0].push(left);
             comparison.operands[1].push(right);
             comparison.fields.push(field);
         }
@@ -64,6 +58,28 @@ impl Comparison {
     pub(crate) fn can_match(&self, nulls: NullMask) -> bool {
         nulls != 0 || !self.needs_null
     }
+}
+
+/// Returns the left and the right operand of `<`, `<=`, `>` or `>=` between the two sides, each over
+/// the columns of its own side.
+pub(crate) fn inequality(
+    predicate: &PhysicalExprRef,
+    left_columns: usize,
+) -> Option<[PhysicalExprRef; 2]> {
+    let mut operators = [Operator::Lt, Operator::LtEq, Operator::Gt, Operator::GtEq].into_iter();
+    by_side(operators.find_map(|operator| operands_of(predicate, operator))?, left_columns)
+}
+
+fn by_side(
+    [one, other]: [&PhysicalExprRef; 2],
+    left_columns: usize,
+) -> Option<[PhysicalExprRef; 2]> {
+    let (left, right) = match [one, other].map(|it| side_of(it, left_columns)) {
+        [Some(0), Some(1)] => (one, other),
+        [Some(1), Some(0)] => (other, one),
+        _ => return None,
+    };
+    Some([Arc::clone(left), shifted(right, left_columns)?])
 }
 
 /// Returns whether `=` and GROUP BY agree on which values of a type are equal.

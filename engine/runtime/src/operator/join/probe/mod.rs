@@ -1,6 +1,6 @@
 //! The probe phase of a join: hashing keys, matching rows and building the output.
 
-mod comparison;
+pub(super) mod comparison;
 pub(super) mod cursor;
 pub(super) mod keys;
 pub(crate) mod match_counts;
