@@ -22,7 +22,7 @@ struct Case {
     totals: &'static str,
 }
 
-const CASES: [Case; 9] = [
+const CASES: [Case; 13] = [
     Case {
         name: "distinct_aggregates",
         mode: "streaming",
@@ -81,6 +81,33 @@ const CASES: [Case; 9] = [
         mode: "batch",
         query: "SELECT n / 599990 AS v, s FROM t ORDER BY s OFFSET 599990",
         totals: "10,10",
+    },
+    Case {
+        name: "a_batch_join",
+        mode: "batch",
+        query: "SELECT b.n - a.n AS v, LEAST(a.s, b.s) AS s FROM t a JOIN t b ON a.n + 7 = b.n",
+        totals: "599993,4199951",
+    },
+    Case {
+        name: "a_sorted_batch_join",
+        mode: "batch",
+        query: "SELECT b.n - a.n AS v, a.s FROM t a JOIN t b ON a.n + 7 = b.n
+            ORDER BY a.s OFFSET 599983",
+        totals: "10,70",
+    },
+    Case {
+        name: "a_batch_full_join",
+        mode: "batch",
+        query: "SELECT b.n - a.n AS v, COALESCE(a.s, b.s) AS s FROM t a FULL JOIN t b
+            ON NULLIF(a.n, 5) + 7 = b.n AND a.k <> 9",
+        totals: "600028,4199804",
+    },
+    Case {
+        name: "a_batch_anti_join_with_a_limit",
+        mode: "batch",
+        query: "SELECT 1 AS v, s FROM t a WHERE NOT EXISTS (SELECT 1 FROM t b WHERE b.n = 2 * a.n)
+            LIMIT 1000",
+        totals: "1000,1000",
     },
 ];
 

@@ -26,13 +26,14 @@ use rainstorm_core::memory::{MemoryBudget, generated};
 use tokio_util::sync::CancellationToken;
 
 use super::cancel::{checked_join, checked_rows};
+use super::spilling_join::spilling;
 use super::wide_rows::Reader;
 
 /// The plan's orderings have determined its operators, so they must not be recomputed.
 const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
 
-/// Wraps the expressions of projections, filters and aggregations, and adds cancellation checks to
-/// every node.
+/// Wraps the expressions of projections, filters and aggregations, adds cancellation checks to
+/// every node, and lets joins spill.
 ///
 /// # Errors
 /// Fails if DataFusion rejects the changed plan.
@@ -72,7 +73,8 @@ fn wrapped(
             let calls: Vec<_> = aggregate.aggr_expr().iter().map(|it| call(it, memory)).collect();
             Arc::new(aggregate.with_new_aggr_exprs(calls))
         } else {
-            checked_join(Arc::clone(&plan), cancelled)?
+            let node = checked_join(Arc::clone(&plan), cancelled)?;
+            if memory.spill_disk().is_some() { spilling(node, plan.properties()) } else { node }
         };
     let properties = Arc::clone(plan.properties());
     let (cancelled, memory) = (cancelled.clone(), Arc::clone(memory));

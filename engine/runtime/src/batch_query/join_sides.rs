@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Join, JoinType, LogicalPlan, Projection};
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
@@ -28,6 +28,14 @@ pub fn with_small_sides_held(
     query: &BatchQuery,
     stored_bytes: impl Fn(&SourceSpec) -> Option<u64>,
 ) -> Result<BatchQuery> {
+    let mut has_join = false;
+    query.plan.apply_with_subqueries(|node| {
+        has_join |= matches!(node, LogicalPlan::Join(_));
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if !has_join {
+        return Ok(query.clone());
+    }
     let small_bytes = ProcessBudget::global().limit_bytes() as u64 / MEMORY_RATIO;
     let plan = LogicalPlan::clone(&query.plan).transform_up_with_subqueries(|node| {
         let LogicalPlan::Join(join) = &node else { return Ok(Transformed::no(node)) };

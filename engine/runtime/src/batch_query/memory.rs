@@ -9,7 +9,7 @@ use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::sync::lock;
 
-use super::{table, window_memory};
+use super::{spilling_join, table, window_memory};
 
 /// Operators spill early enough to leave this fraction of the budget for merging and for the others.
 const SPARE_DIVISOR: usize = 3;
@@ -47,7 +47,8 @@ impl BudgetPool {
     fn may_spill(&self, reservation: &MemoryReservation) -> bool {
         let consumer = reservation.consumer();
         consumer.can_spill()
-            && operator_name(consumer.name()) != "Join"
+            && (operator_name(consumer.name()) != "Join"
+                || consumer.name() == spilling_join::CONSUMER)
             && self.memory.spill_disk().is_some()
     }
 

@@ -1,8 +1,8 @@
 //! Runs queries over bounded tables with DataFusion's batch engine.
 //!
 //! A batch query has no checkpointed state: after a failure it restarts from the beginning. Its
-//! memory counts against the job's budget, and sorts and aggregates spill to disk. Each query runs on its own
-//! threads, and is cancelled when its future or stream is dropped.
+//! memory counts against the job's budget, and sorts, aggregates and joins spill to disk. Each query runs
+//! on its own threads, and is cancelled when its future or stream is dropped.
 
 mod cancel;
 mod counting_join;
@@ -15,6 +15,7 @@ mod over;
 mod queue;
 mod read_ahead;
 mod source;
+mod spilling_join;
 mod table;
 mod table_counts;
 mod threads;

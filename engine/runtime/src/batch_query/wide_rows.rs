@@ -25,6 +25,9 @@ pub(super) enum Reader {
     Counting,
     /// It copies the strings of a whole batch.
     Copying,
+    /// It also keeps all batches, and counts their buffers in full for each. Those from a join share
+    /// the buffers of its whole left side.
+    Sorting,
     /// It repeats the other columns for each element of the arrays in these columns.
     Unnest(Vec<usize>),
     /// It is a join that repeats arrays, and the node is its input with this index.
@@ -44,7 +47,9 @@ impl Reader {
     pub(super) fn of_inputs(node: &Arc<dyn ExecutionPlan>) -> Vec<Self> {
         let has_arrays = node.schema().fields().iter().any(|it| is_copied(it.data_type()));
         let inputs = node.children().len();
-        if node.is::<AggregateExec>() || node.is::<SortExec>() {
+        if node.is::<SortExec>() && node.fetch().is_none() {
+            vec![Self::Sorting]
+        } else if node.is::<AggregateExec>() || node.is::<SortExec>() {
             vec![Self::Copying]
         } else if let Some(unnest) = node.downcast_ref::<UnnestExec>().filter(|_| has_arrays) {
             let arrays = unnest.list_column_indices().iter().map(|it| it.index_in_input_schema);
@@ -66,8 +71,11 @@ impl Reader {
         let (schema, reader, memory) = (rows.schema(), self.clone(), Arc::clone(memory));
         let rows: BoxStream<'static, Result<RecordBatch>> = match self {
             Self::Counting => return rows,
-            Self::Copying => {
-                let parts = |batch| stream::iter(divided(batch).map(Ok::<_, DataFusionError>));
+            Self::Copying | Self::Sorting => {
+                let compacts = matches!(self, Self::Sorting);
+                let parts = move |batch| {
+                    stream::iter(divided(batch, compacts).map(Ok::<_, DataFusionError>))
+                };
                 rows.map_ok(parts).try_flatten().boxed()
             }
             Self::Unnest(_) | Self::Join(..) => {
@@ -88,7 +96,7 @@ impl Reader {
     /// Returns the size of the largest batch that the reader may build after this one.
     fn copied_bytes(&self, batch: &RecordBatch, memory: &MemoryBudget) -> usize {
         match self {
-            Self::Counting | Self::Copying => 0,
+            Self::Counting | Self::Copying | Self::Sorting => 0,
             Self::Unnest(arrays) => unnested_bytes(batch, arrays),
             Self::Join(inputs, index) => {
                 inputs.rows[*index].fetch_add(batch.num_rows(), Relaxed);
@@ -106,16 +114,17 @@ impl Reader {
     }
 }
 
-/// Divides a batch of wide rows into batches of the usual size, each with only its own strings.
-fn divided(batch: RecordBatch) -> impl Iterator<Item = RecordBatch> {
-    let (mut rest, mut is_divided) = (Some(batch), false);
+/// Divides a batch of wide rows into batches of the usual size, each with only its own strings. With
+/// `compacts`, so has a batch that is not divided.
+fn divided(batch: RecordBatch, mut compacts: bool) -> impl Iterator<Item = RecordBatch> {
+    let mut rest = Some(batch);
     std::iter::from_fn(move || {
         let mut first = rest.take()?;
         if let Some(count) = first_rows(&first) {
-            (rest, is_divided) = (Some(first.slice(count, first.num_rows() - count)), true);
+            (rest, compacts) = (Some(first.slice(count, first.num_rows() - count)), true);
             first = first.slice(0, count);
         }
-        Some(if is_divided { views::compact(&first) } else { first })
+        Some(if compacts { views::compact(&first) } else { first })
     })
 }
 
