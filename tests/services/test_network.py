@@ -154,13 +154,10 @@ def choose_fault(number, leader, workers):
 
     faults = [
         cut_both(*choices.sample(workers, 2)),
-        cut(*choices.sample(workers, 2)),
+        cut(leader, choices.choice(workers)),
         isolate(leader),
         (f"drop {LOSS_PERCENT} % of all packets", links, LOSS_PERCENT),
-        # Known failure: if a checkpoint is under way, the leader may not notice this cut for
-        # minutes. The next two faults can choose the same link. Move this fault into the first
-        # four once that is fixed.
-        cut(leader, choices.choice(workers)),
+        cut(*choices.sample(workers, 2)),
         cut(*choices.choice(links)),
         cut_both(*choices.choice(links)),
         isolate(choices.choice(NODES)),

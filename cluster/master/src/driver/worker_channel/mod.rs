@@ -26,6 +26,9 @@ use crate::registry::job::Job;
 
 /// How long a worker may take to answer a command.
 const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
+/// How often a worker is probed while a checkpoint is under way. The leader sends no command then, so it
+/// would not notice that it alone can no longer reach the worker.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The task that forwards rows to the client. It is aborted with the channel, because an
 /// unresponsive worker would never end the stream.
@@ -43,6 +46,8 @@ pub(crate) enum Command {
         is_last: bool,
     },
     EndSources(BTreeSet<StageId>),
+    /// Fails only if the worker cannot be reached.
+    Probe,
     Stop,
     Release,
 }
@@ -71,11 +76,14 @@ impl WorkerChannel {
         mut self,
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) -> Result<(), Failure> {
-        let mut forwarding = None;
+        let (mut forwarding, mut is_checkpointing) = (None, false);
         let lost = self.lost.clone();
-        while let Some(command) = commands.recv().await {
-            if matches!(command, Command::Release) {
-                return self.release(forwarding).await;
+        while let Some(command) = next_command(&mut commands, is_checkpointing).await {
+            match command {
+                Command::Release => return self.release(forwarding).await,
+                Command::Trigger(..) => is_checkpointing = true,
+                Command::Committed { .. } | Command::Stop => is_checkpointing = false,
+                _ => {}
             }
             // A command for a lost worker needs no reply, because the job knows of the loss.
             let answer = tokio::select! {
@@ -145,6 +153,8 @@ impl WorkerChannel {
                 return None;
             }
             Command::EndSources(stages) => self.end_sources(&stages).await,
+            // Starting an attempt again does nothing, also on a worker of release 0.2.
+            Command::Probe => Err(self.start().await.err().filter(is_transport_error)?),
             Command::Stop => {
                 // Counts as stopped in any case. The failure detector handles a worker that does
                 // not reply.
@@ -234,6 +244,17 @@ impl WorkerChannel {
         failure.causes.push(cause);
         failure
     }
+}
+
+/// Waits for the next command, which is a probe after a silence if `probes` is set.
+async fn next_command(
+    commands: &mut mpsc::UnboundedReceiver<Command>,
+    probes: bool,
+) -> Option<Command> {
+    if !probes {
+        return commands.recv().await;
+    }
+    tokio::time::timeout(PROBE_INTERVAL, commands.recv()).await.unwrap_or(Some(Command::Probe))
 }
 
 /// Returns whether a status comes from the connection rather than from the worker.
