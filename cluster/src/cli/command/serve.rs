@@ -131,11 +131,19 @@ pub(crate) async fn start_master(config: Config, mut access: ClientAccess) -> Re
     if let Some(url) = node.console_url() {
         write_stderr(&format!("console: {url}\n"));
     }
+    // Clients cannot connect to 0.0.0.0.
+    let advertised = node.address().rsplit_once(':').map_or("localhost", |(host, _)| host);
+    let advertised = advertised.trim_matches(['[', ']']);
+    let host = |at: SocketAddr| {
+        if at.ip().is_unspecified() { advertised.to_owned() } else { at.ip().to_string() }
+    };
     if let Some(address) = node.http_address().filter(|_| is_named) {
-        write_stderr(&format!("connect with: rainstorm --master {scheme}://USER@{address}\n"));
+        let (host, port) = (host(address), address.port());
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        write_stderr(&format!("connect with: rainstorm --master {scheme}://USER@{host}:{port}\n"));
     }
     if let Some(address) = node.postgres_address() {
-        write_stderr(&format!("connect with: psql -h {} -p {}\n", address.ip(), address.port()));
+        write_stderr(&format!("connect with: psql -h {} -p {}\n", host(address), address.port()));
     }
     Ok(node)
 }
