@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use libtest_mimic::{Failed, Trial};
 use rainstorm_engine::time::{Clock as _, SystemClock};
-use rainstorm_testing::{Cluster, Proxy, pause, signal};
+use rainstorm_testing::{Cluster, Proxy, pause, retry, signal};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::process::Child;
@@ -89,6 +89,7 @@ async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     if !job.contains("\"state\":\"finished\"") {
         return Err(format!("after {kinds:?}: {job}").into());
     }
+    chaos.await_members(masters).await;
     let found = tables(&chaos.cluster).await?;
     let rows = found.values().map(Vec::len).sum::<usize>();
     println!("{masters} masters, key: {has_key}, faults: {kinds:?}\n{rows} rows of {job}");
@@ -263,6 +264,17 @@ impl Chaos {
                 "killed masters"
             }
         })
+    }
+
+    /// Waits until all nodes are members. A master that has just restarted does not know the workers
+    /// yet, and cannot read their chunks.
+    async fn await_members(&self, masters: usize) {
+        retry(async || {
+            let members = self.cluster.output(&["members", "--format", "json"]).await;
+            let alive = members.matches("\"state\":\"alive\"").count();
+            if alive >= masters + self.workers.len() { Ok(()) } else { Err(members) }
+        })
+        .await;
     }
 
     /// Waits for the end of the job, and returns what is told of it.
