@@ -6,14 +6,31 @@
 //! cannot write.
 //!
 //! `SELECT /*+ STATE_TTL('t' = '1 d') */` becomes one optimizer hint for each of the SELECT's
-//! [inputs]. The hint holds the input's TTL, or is empty.
+//! [inputs]. The hint holds the input's TTL, or is empty. `SELECT /*+ ORDERED */` becomes one more
+//! after those.
 
-use sqlparser::ast::{BinaryOperator, Expr, Ident, Select, TableFactor, Value};
+use sqlparser::ast::{
+    BinaryOperator, Expr, Ident, OptimizerHint, OptimizerHintStyle, Select, TableFactor, Value,
+};
 
 use crate::statement::TableOption;
 
 /// The keyword before a table argument.
 pub(crate) const TABLE: &str = "TABLE";
+
+/// The hint that keeps joins in their written order.
+pub(crate) const ORDERED: &str = "ORDERED";
+
+/// Returns a hint of a SELECT.
+pub(crate) fn of_select(text: &str) -> OptimizerHint {
+    let style = OptimizerHintStyle::MultiLine;
+    OptimizerHint { prefix: String::new(), text: text.to_owned(), style }
+}
+
+/// Returns whether a SELECT has the hint [`ORDERED`].
+pub(crate) fn is_ordered(select: &Select) -> bool {
+    select.optimizer_hints.last().is_some_and(|hint| hint.text == ORDERED)
+}
 
 /// Encodes options as hint expressions.
 pub(crate) fn of_options(options: Vec<TableOption>) -> Vec<Expr> {

@@ -26,7 +26,8 @@ pub mod testing;
 pub use rainstorm_proto::state::JobState;
 
 pub use self::checkpoint::manifest::{
-    ATTEMPT_FORMAT, Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace,
+    ATTEMPT_FORMAT, Ancestor, CheckpointRef, Head, Manifest, OperatorKey, PlanChoices, SourceState,
+    StatePlace,
 };
 pub use self::checkpoint::outline::Outline;
 pub use self::checkpoint::store::{CheckpointStore, HeldHead};

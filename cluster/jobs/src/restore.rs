@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_engine::graph::{JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::{Error, OperatorId, Result};
 
@@ -12,10 +12,24 @@ use crate::checkpoint::manifest::{Head, Manifest};
 use crate::checkpoint::outline::{self, Outline, Start};
 use crate::checkpoint::store::read_manifest;
 
+/// The default of `pipeline.max-parallelism` up to release 0.2.
+const EARLIER_KEY_GROUPS: u16 = 256;
+
 /// Gives the parts of a graph the ids under which a checkpoint holds their state. The job keeps
-/// these ids from then on, since state files and commit logs name them.
+/// these ids from then on, since state files and commit logs name them. A job that began with the
+/// earlier default number of key groups keeps that too.
 pub fn with_stored_ids(graph: &JobGraph, manifest: &Manifest) -> JobGraph {
-    graph.clone().with_ids(&outline::stored_ids(graph, manifest))
+    let graph = graph.clone().with_ids(&outline::stored_ids(graph, manifest));
+    if manifest.key_groups == EARLIER_KEY_GROUPS { with_earlier_key_groups(graph) } else { graph }
+}
+
+/// Replaces the default number of key groups with that of release 0.2 and earlier.
+#[doc(hidden)]
+pub fn with_earlier_key_groups(mut graph: JobGraph) -> JobGraph {
+    if graph.settings.key_groups == JobSettings::SQL_KEY_GROUPS {
+        graph.settings.key_groups = EARLIER_KEY_GROUPS;
+    }
+    graph
 }
 
 /// Checks that a graph [with stored ids](with_stored_ids) can start from a checkpoint of `head`:
@@ -216,6 +230,7 @@ mod tests {
             tables: BTreeMap::new(),
             query: None,
             semantics: Semantics::default(),
+            choices: crate::PlanChoices::new(),
         }
     }
 

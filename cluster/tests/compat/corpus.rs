@@ -136,6 +136,7 @@ macro_rules! items {
 }
 
 items! {
+    jobs_of_0_3_0_keep_the_choices_of_the_planner: "0.3.0-joins/choices",
     views_in_version_4_of_the_catalog_are_kept: "0.3.0-catalog/views",
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",

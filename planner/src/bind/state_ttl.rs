@@ -32,8 +32,9 @@ impl VisitorMut for StateTtlPlanner {
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         let hints = std::mem::take(&mut select.optimizer_hints);
-        for (input, hint) in
-            hint::inputs(select).zip(hints).filter(|(_, hint)| !hint.text.is_empty())
+        for (input, hint) in hint::inputs(select)
+            .zip(hints)
+            .filter(|(_, hint)| !["", hint::ORDERED].contains(&hint.text.as_str()))
         {
             let name = Ident::new(format!("{MARK}{}", hint.text));
             *input = TableFactor::NestedJoin {

@@ -20,7 +20,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 pub use self::scope::{Inference, InferenceScope};
-pub(crate) use self::scope::{is_written_by_jobs, note_written, registered};
+pub(crate) use self::scope::{choose, is_written_by_jobs, note_written, registered, rows};
 pub(crate) use self::view::with_absolute_paths;
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};

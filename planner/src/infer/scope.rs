@@ -40,6 +40,20 @@ pub trait Inference {
     ) -> rainstorm_core::Result<bool> {
         Ok(true)
     }
+
+    /// Estimates the rows of a table, if that is possible. It may block.
+    fn rows(&self, _table: &TableDefinition) -> Option<u64> {
+        None
+    }
+
+    /// Decides something that changes the state of a job but not its result, such as the order of
+    /// joins. `None` keeps the plan as it is written, and `best` is what the planner would choose now.
+    ///
+    /// A subject must always get the same answer, also when its job is restored. So the default, which
+    /// stores nothing, makes no choice.
+    fn choose(&self, _subject: &str, _best: &dyn Fn() -> Option<String>) -> Option<String> {
+        None
+    }
 }
 
 struct State {
@@ -101,6 +115,17 @@ pub(super) fn infer(options: &BTreeMap<String, String>) -> Result<InferredTable,
 pub(crate) fn is_written_by_jobs(options: &BTreeMap<String, String>) -> Result<bool, SqlError> {
     let inference = with_state(|state| Some(Rc::clone(&state.inference)));
     inference.map_or(Ok(true), |inference| answer(inference.is_written_by_jobs(options)))
+}
+
+/// See [`Inference::rows`]. A connector may know them from the options alone.
+pub(crate) fn rows(table: &TableDefinition) -> Option<u64> {
+    let declared = table.implementation()?.declared_rows(&table.options);
+    declared.or_else(|| with_state(|state| Some(Rc::clone(&state.inference)))?.rows(table))
+}
+
+/// See [`Inference::choose`].
+pub(crate) fn choose(subject: &str, best: &dyn Fn() -> Option<String>) -> Option<String> {
+    with_state(|state| Some(Rc::clone(&state.inference)))?.choose(subject, best)
 }
 
 fn answer<T>(result: rainstorm_core::Result<T>) -> Result<T, SqlError> {

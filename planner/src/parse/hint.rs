@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, OptimizerHint, OptimizerHintStyle,
-    Select, Spanned, TableFactor, VisitMut, VisitorMut,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Select, Spanned, TableFactor, VisitMut,
+    VisitorMut,
 };
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
@@ -13,7 +13,7 @@ use super::dialect::RainstormDialect;
 use super::paths::Paths;
 use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
-use crate::hint::{self, TABLE};
+use crate::hint::{self, ORDERED, TABLE};
 use crate::settings::parse_duration;
 use crate::statement::{Statement, TableCommand, TableOption, Verb, ViewCommand, Write};
 use crate::visit::visit_mut;
@@ -30,8 +30,10 @@ pub(super) struct Comment {
 
 /// The options that a hint gives to the table or SELECT before it.
 pub(super) struct Hint {
-    /// Whether it is STATE_TTL, whose keys are tables, and not OPTIONS.
-    is_ttl: bool,
+    /// Whether it belongs after SELECT. Its options are then those of STATE_TTL, whose keys are tables.
+    is_of_select: bool,
+    /// Whether it has ORDERED.
+    is_ordered: bool,
     options: Vec<TableOption>,
     span: Span,
     after: Location,
@@ -86,15 +88,15 @@ fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {
     for token in &mut tokens {
         token.span = Span::new(moved(token.span.start, start), moved(token.span.end, start));
     }
-    let is_ttl =
-        tokens.first().is_some_and(|first| first.token.to_string().eq_ignore_ascii_case(STATE_TTL));
+    let first = tokens.first().map(|first| first.token.to_string().to_uppercase());
+    let is_of_select = first.is_some_and(|first| first == STATE_TTL || first == ORDERED);
     let parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
     let end = Location::new(span.end.line, span.end.column.saturating_sub(2));
     let mut parser = StatementParser { parser, source, end };
-    let options = parser
-        .parse_hints(if is_ttl { STATE_TTL } else { "OPTIONS" })
+    let (options, is_ordered) = parser
+        .parse_hints(if is_of_select { STATE_TTL } else { "OPTIONS" })
         .map_err(|error| error.or_at(Span::new(end, end)))?;
-    Ok(Hint { is_ttl, options, span, after })
+    Ok(Hint { is_of_select, is_ordered, options, span, after })
 }
 
 /// Converts a position within a hint that begins at `start` to a position in the script.
@@ -107,9 +109,10 @@ fn moved(location: Location, start: Location) -> Location {
 }
 
 impl StatementParser<'_> {
-    /// Parses `kind('key' = 'value', …)`, and refuses other hints.
-    fn parse_hints(&mut self, kind: &str) -> Result<Vec<TableOption>, SqlError> {
-        let mut options: Vec<TableOption> = Vec::new();
+    /// Parses `kind('key' = 'value', …)`, and refuses other hints. Also returns whether ORDERED is beside
+    /// STATE_TTL.
+    fn parse_hints(&mut self, kind: &str) -> Result<(Vec<TableOption>, bool), SqlError> {
+        let (mut options, mut is_ordered) = (Vec::<TableOption>::new(), false);
         loop {
             let name = self.parser.peek_token();
             let Token::Word(word) = &name.token else {
@@ -117,15 +120,18 @@ impl StatementParser<'_> {
                 return expected
                     .map_err(|error| error.with_help("a comment that begins with /*+ is a hint"));
             };
-            if !word.value.eq_ignore_ascii_case(kind) {
+            let has_options = !(kind == STATE_TTL && word.value.eq_ignore_ascii_case(ORDERED));
+            if has_options && !word.value.eq_ignore_ascii_case(kind) {
                 let message = format!("the hint {} is not supported", word.value.to_uppercase());
                 let error = SqlError::at(SqlErrorCode::Unsupported, name.span, message).with_help(
-                    "the supported hints are OPTIONS after a table name and STATE_TTL after SELECT",
+                    "the supported hints are OPTIONS after a table name, and STATE_TTL and ORDERED after SELECT",
                 );
-                return Err(error.with_suggestion(suggest(&word.value, ["OPTIONS", STATE_TTL])));
+                let known = ["OPTIONS", STATE_TTL, ORDERED];
+                return Err(error.with_suggestion(suggest(&word.value, known)));
             }
             self.parser.next_token();
-            for option in self.parse_options()? {
+            is_ordered |= !has_options;
+            for option in if has_options { self.parse_options()? } else { Vec::new() } {
                 if options.iter().any(|known| known.key == option.key) {
                     return Err(given_twice(&option));
                 }
@@ -133,7 +139,7 @@ impl StatementParser<'_> {
             }
             let more = self.parser.consume_token(&Token::Comma);
             if !more && self.at_end() {
-                return Ok(options);
+                return Ok((options, is_ordered));
             }
         }
     }
@@ -156,12 +162,10 @@ pub(super) fn attach(
     let mut attachment = Attachment { hints, paths: Paths::among(tokens) };
     attachment.statement(statement)?;
     let Some(misplaced) = attachment.hints.first() else { return Ok(()) };
-    if misplaced.is_ttl {
-        return Err(SqlError::at(
-            SqlErrorCode::InvalidStatement,
-            misplaced.span,
-            "a STATE_TTL hint must directly follow SELECT",
-        ));
+    if misplaced.is_of_select {
+        let hint = if misplaced.is_ordered { "an ORDERED" } else { "a STATE_TTL" };
+        let message = format!("{hint} hint must directly follow SELECT");
+        return Err(SqlError::at(SqlErrorCode::InvalidStatement, misplaced.span, message));
     }
     let message =
         "an OPTIONS hint must directly follow the name of a table that is read or written";
@@ -231,7 +235,7 @@ impl Attachment {
     fn behind(&mut self, name: Span) -> Result<Vec<TableOption>, SqlError> {
         let mut options: Vec<TableOption> = Vec::new();
         let is_behind =
-            |hint: &mut Hint| !hint.is_ttl && name.end.line > 0 && hint.after == name.end;
+            |hint: &mut Hint| !hint.is_of_select && name.end.line > 0 && hint.after == name.end;
         for hint in self.hints.extract_if(.., is_behind) {
             let known = |option: &&TableOption| options.iter().any(|known| known.key == option.key);
             if let Some(twice) = hint.options.iter().find(known) {
@@ -244,11 +248,10 @@ impl Attachment {
 
     fn select(&mut self, select: &mut Select) -> Result<(), SqlError> {
         let after = select.select_token.0.span.end;
-        for option in self
-            .hints
-            .extract_if(.., |hint| hint.is_ttl && hint.after == after)
-            .flat_map(|hint| hint.options)
-        {
+        let is_own = |hint: &mut Hint| hint.is_of_select && hint.after == after;
+        let hints: Vec<Hint> = self.hints.extract_if(.., is_own).collect();
+        let is_ordered = hints.iter().any(|hint| hint.is_ordered);
+        for option in hints.into_iter().flat_map(|hint| hint.options) {
             let place = hint::inputs(select).position(|input| {
                 name_of(input).is_some_and(|name| name.eq_ignore_ascii_case(&option.key))
             });
@@ -267,15 +270,11 @@ impl Attachment {
                     "expected a duration, such as '1 d'",
                 ));
             }
-            let none = OptimizerHint {
-                prefix: String::new(),
-                text: String::new(),
-                style: OptimizerHintStyle::MultiLine,
-            };
             let inputs = hint::inputs(select).count();
-            select.optimizer_hints.resize(inputs, none);
+            select.optimizer_hints.resize(inputs, hint::of_select(""));
             select.optimizer_hints[place].text = option.value;
         }
+        select.optimizer_hints.extend(is_ordered.then(|| hint::of_select(ORDERED)));
         Ok(())
     }
 

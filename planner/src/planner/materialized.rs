@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use rainstorm_core::connector::timeline::{ManagedScan, Reads};
+use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
 use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::Ident;
@@ -135,8 +135,7 @@ impl ScriptPlanner<'_> {
         }));
         let mut sources = job.graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let follows_table = sources.any(|source| {
-            let mark = ManagedScan::of(&source.options).ok().flatten();
-            mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)) && !mark.relation.is_log)
+            ManagedScan::ticked_relation(&source.options).is_some_and(|it| !it.is_log)
         });
         let complete = (job.bounded && !follows_table).then(|| {
             let mut operators = job.graph.stages.iter().flat_map(|stage| &stage.chain);

@@ -15,15 +15,20 @@ use datafusion::logical_expr::{
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
+use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};
 use crate::catalog::{CatalogTable, TableDefinition};
+use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{check_source, enforces, source_options};
 use crate::lower::{add_checks, free_name, part_name, physical};
 use crate::rejects::Rejects;
-use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
+use crate::rewrite::{
+    JoinOrder, correlated, guard_plan, last_taken_number, nested_fields, optimize_batch,
+};
+use crate::session::QueryContext;
 use crate::settings::Settings;
 use crate::stream::{
     AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
@@ -70,31 +75,40 @@ impl From<BatchError> for SqlErrors {
 }
 
 impl BatchPlan {
-    /// Optimizes an analyzed plan for the batch engine. `diagnose` converts DataFusion's errors.
+    /// Optimizes the analyzed plan of a query for the batch engine.
     ///
     /// # Errors
     /// `Unsupported`, with the construct's name.
     pub(super) fn of(
         plan: LogicalPlan,
         rejects: &Rejects,
-        settings: &Settings,
-        diagnose: impl Fn(DataFusionError) -> SqlErrors,
+        context: QueryContext<'_>,
+        query: &Query,
     ) -> Result<Self, BatchError> {
+        let diagnose = |error: DataFusionError| from_datafusion_in(&error, query);
         refuse_streaming(&plan)
             .and_then(|()| refuse_second_reading(&plan))
             .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
-        Ok(Self::optimize(plan, rejects, settings).map_err(diagnose)?)
+        let (settings, order) = (&context.session.settings, JoinOrder::of(context, query));
+        Ok(Self::optimize(plan, rejects, settings, order).map_err(diagnose)?)
     }
 
-    fn optimize(plan: LogicalPlan, rejects: &Rejects, settings: &Settings) -> Result<Self> {
+    fn optimize(
+        plan: LogicalPlan,
+        rejects: &Rejects,
+        settings: &Settings,
+        order: JoinOrder,
+    ) -> Result<Self> {
+        let is_serial = arrival::depends_on_arrival(&plan)?;
+        // The order of joins decides that of their rows.
+        let order = if is_serial { order.min(JoinOrder::Connected) } else { order };
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
-            guard_plan(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
+            guard_plan(with_names_of_parts(optimized(&plan, order)?, last_taken_number(&plan)?)?)?;
         let optimized = without_empty_relations(optimized)?
             .rewrite_up(nested_fields::prune_nested_fields)?
             .data;
         let filtered = with_filters_at_sources(constants::hide_equalities(optimized)?)?;
-        let is_serial = arrival::depends_on_arrival(&plan)?;
         let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };
         let query =
             Arc::new(BatchQuery { plan: with_sources(filtered, rejects)?.into(), parallelism });
@@ -240,8 +254,8 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
 }
 
 /// Optimizes a plan, and rejects the subqueries that DataFusion could not decorrelate.
-fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
-    let optimized = rewrite::run(batch_rules(plan)?, plan.clone())?;
+fn optimized(plan: &LogicalPlan, order: JoinOrder) -> Result<LogicalPlan> {
+    let optimized = optimize_batch(plan, order)?;
     let mut left = None;
     optimized.apply_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());

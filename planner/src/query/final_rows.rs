@@ -22,7 +22,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
 use crate::execution::Engine;
 use crate::lower::{Coverage, Lowering};
 use crate::rejects::Rejects;
-use crate::rewrite::rewrite;
+use crate::rewrite::{Optimization, rewrite};
 use crate::script::{JobPlan, QueryOutput, Step};
 use crate::session::QueryContext;
 use crate::stream::{Results, derive};
@@ -45,12 +45,12 @@ pub(crate) fn plan_final_rows(
     let stream = |share| {
         let plan = analyze(bound.clone(), Engine::Streaming, context).map_err(place)?;
         let schema = plan.schema().as_arrow().clone();
-        Ok((job(context, plan, &rejects, share).map_err(diagnose)?, schema))
+        Ok((job(context, query, plan, &rejects, share).map_err(diagnose)?, schema))
     };
     let batch = || {
         let plan = batch::without_time(bound.clone())
             .and_then(|plan| analyze(plan, Engine::Batch, context));
-        BatchPlan::of(plan.map_err(place)?, &rejects, settings, diagnose)
+        BatchPlan::of(plan.map_err(place)?, &rejects, context, query)
     };
     Ok(match choose(settings.runtime_mode(), &inputs, inputs.are_files, stream, batch)? {
         Planned::Batch(BatchPlan { plan, query }) => {
@@ -64,13 +64,14 @@ pub(crate) fn plan_final_rows(
 
 fn job(
     context: QueryContext<'_>,
+    query: &Query,
     plan: LogicalPlan,
     rejects: &Rejects,
     share: Coverage,
 ) -> Result<JobPlan> {
     let output = Output::of(plan)?.updating()?;
     let first_rows = output.first_rows();
-    let plan = rewrite(output.plan, Results::Final, false, context.semantics().version)?;
+    let plan = rewrite(output.plan, Results::Final, false, Optimization::of(context, query))?;
     let mut plan = match share {
         Coverage::Preferred => plan,
         Coverage::All => settled(plan, Results::Final)?,

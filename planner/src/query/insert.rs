@@ -26,7 +26,7 @@ use crate::inspect::{awaits_watermark, overlap};
 use crate::lower::{Coverage, Lowering, results_for};
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::resolve_insert;
-use crate::rewrite::{first_rows, rewrite};
+use crate::rewrite::{Optimization, first_rows, rewrite};
 use crate::script::JobPlan;
 use crate::session::QueryContext;
 use crate::settings::{RuntimeMode, Settings};
@@ -133,10 +133,10 @@ impl BoundInsert {
         let stream = |share| {
             let (bound, first_rows) = limited(bound.clone()).map_err(place)?;
             let plan = assigned(bound, Engine::Streaming)?;
-            let version = context.semantics().version;
-            let results = results_for(table, first_rows, &plan, version).map_err(place)?;
+            let how = Optimization::of(context, &insert.source);
+            let results = results_for(table, first_rows, &plan, how.version).map_err(place)?;
             let awaited = awaits_watermark(table);
-            let plan = rewrite(plan, results, awaited, version).map_err(place)?;
+            let plan = rewrite(plan, results, awaited, how).map_err(place)?;
             let plan = match share {
                 Coverage::Preferred => plan,
                 Coverage::All => settled(plan, results).map_err(place)?,
@@ -154,10 +154,8 @@ impl BoundInsert {
         };
         let batch = || {
             let bound = batch::without_time(bound.clone()).map_err(place)?;
-            let plan =
-                BatchPlan::of(assigned(bound, Engine::Batch)?, &rejects, settings, |error| {
-                    from_datafusion_in(&error, &*insert.source)
-                })?;
+            let plan = assigned(bound, Engine::Batch)?;
+            let plan = BatchPlan::of(plan, &rejects, context, &insert.source)?;
             Ok(made(Planned::Batch(plan)))
         };
         let chosen = choose(settings.runtime_mode(), &inputs, false, stream, batch)?;

@@ -44,7 +44,7 @@ use crate::execution::Engine;
 use crate::explain::{graph_text, plan_text, stream_plan_text};
 use crate::lower::{Coverage, Lowering, results_of};
 use crate::rejects::Rejects;
-use crate::rewrite::rewrite;
+use crate::rewrite::{Optimization, rewrite};
 use crate::script::{JobPlan, QueryOutput, Step};
 use crate::session::QueryContext;
 use crate::settings::{RuntimeMode, Settings};
@@ -85,9 +85,7 @@ fn select(
     let batch = || {
         let plan = batch::without_time(bound.clone())
             .and_then(|plan| analyze(plan, Engine::Batch, context));
-        BatchPlan::of(plan.map_err(place)?, &rejects, &context.session.settings, |error| {
-            from_datafusion_in(&error, query)
-        })
+        BatchPlan::of(plan.map_err(place)?, &rejects, context, query)
     };
     choose(mode, &inputs, inputs.are_files, stream, batch)
 }
@@ -213,7 +211,7 @@ fn select_job(
         let output = Output::of(plan)?.updating()?;
         let first_rows = output.first_rows();
         let results = results_of(&output.plan, context.semantics().version)?;
-        let plan = rewrite(output.plan, results, false, context.semantics().version)?;
+        let plan = rewrite(output.plan, results, false, Optimization::of(context, query))?;
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
         let mut lowering = Lowering::new([&plan], rejects, &settings, parallelism)?.taking(share);

@@ -16,7 +16,9 @@ use super::overrides::extract_join_keys::ExtractJoinKeys;
 use super::overrides::generated_names::has_distinct_alias;
 use super::overrides::prune_projections::PruneProjections;
 use super::overrides::push_down_filters::PushDownFilters;
-use super::{Rule, Rules, Simplify};
+use super::{JoinOrder, Rule, Rules, Simplify, run, with_ordered_joins};
+use crate::execution::Engine;
+use crate::stream::Results;
 use crate::subquery::mark_joins::MarkSubqueries;
 use crate::walk::{any_expression, any_node, has_expression};
 
@@ -24,8 +26,16 @@ use crate::walk::{any_expression, any_node, has_expression};
 /// DISTINCT FROM.
 pub(super) const ELIMINATE_CROSS_JOIN: &str = "eliminate_cross_join";
 
-/// Returns the rules that optimize the plan of a [`Step::Batch`](crate::script::Step).
-pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
+/// Optimizes the plan of a [`Step::Batch`](crate::script::Step).
+///
+/// # Errors
+/// If a rule fails.
+pub(crate) fn optimize_batch(plan: &LogicalPlan, order: JoinOrder) -> Result<LogicalPlan> {
+    let plan = run(batch_rules(plan, order)?, plan.clone())?;
+    with_ordered_joins(plan, order, Engine::Batch, Results::Final)
+}
+
+fn batch_rules(plan: &LogicalPlan, order: JoinOrder) -> Result<Rules> {
     let adds_up = has_sum(plan)?;
     let has_alias = has_distinct_alias(plan)?;
     let guards = has_guards(plan)?;
@@ -41,7 +51,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
         // Below DISTINCT it treats the rows that a join repeats as equal, even if volatile calls
         // give them different values.
         "eliminate_join" => !is_volatile,
-        ELIMINATE_CROSS_JOIN => !compares_nulls,
+        ELIMINATE_CROSS_JOIN => !compares_nulls && order != JoinOrder::Written,
         // The names that they give to nested fields do not survive serialization.
         "extract_leaf_expressions" | "push_down_leaf_projections" => false,
         _ => true,

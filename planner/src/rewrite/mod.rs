@@ -8,6 +8,7 @@ mod batch;
 mod constants;
 mod expression;
 mod grouping_sets;
+mod joins;
 mod metadata;
 pub(crate) mod nested_fields;
 mod overrides;
@@ -17,9 +18,11 @@ mod top_n;
 mod volatile;
 mod watermarks;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
 use datafusion::optimizer::decorrelate_lateral_join::DecorrelateLateralJoin;
@@ -35,12 +38,14 @@ use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
 use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerContext, OptimizerRule};
 use rainstorm_core::semantics::SemanticsVersion;
+use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
-pub(crate) use self::batch::batch_rules;
+pub(crate) use self::batch::optimize_batch;
 pub(crate) use self::expression::fallible::can_fail;
 pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
+pub(crate) use self::joins::JoinOrder;
 use self::overrides::eliminate_empty::EliminateEmpty;
 use self::overrides::extract_join_keys::ExtractJoinKeys;
 pub(crate) use self::overrides::generated_names::last_taken_number;
@@ -52,7 +57,9 @@ use self::overrides::unnest_keys;
 pub(crate) use self::top_n::{first_rows, needs_top_n};
 use crate::check::sizes::with_checked_constants;
 use crate::error::{fail, unsupported};
+use crate::execution::Engine;
 use crate::options::options;
+use crate::session::QueryContext;
 use crate::stream::{self, Results};
 use crate::subquery::mark_joins::MarkSubqueries;
 use crate::visit::Rewrite;
@@ -62,10 +69,30 @@ use crate::walk::walk;
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(crate) type Rules = Vec<Rule>;
 
+/// What a query's context and hints decide about its optimization.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Optimization {
+    pub(crate) version: SemanticsVersion,
+    pub(crate) order: JoinOrder,
+    /// Whether the settings give state a TTL. The result then depends on what each join stores.
+    has_ttl: bool,
+}
+
+impl Optimization {
+    /// Returns that of a resolved query.
+    pub(crate) fn of(context: QueryContext<'_>, query: &Query) -> Self {
+        Self {
+            version: context.semantics().version,
+            order: JoinOrder::of(context, query),
+            has_ttl: context.session.settings.job_settings().state_ttl.is_some(),
+        }
+    }
+}
+
 /// Returns the rules that hold for streams. It omits those that need bounded or append-only input:
-/// limit pushdown, the split of a DISTINCT aggregate into two aggregations, and join reordering.
-fn rules(plan: &LogicalPlan, version: SemanticsVersion) -> Result<Rules> {
-    let extract_keys: Rule = if version >= SemanticsVersion::V3 {
+/// limit pushdown, and the split of a DISTINCT aggregate into two aggregations.
+fn rules(plan: &LogicalPlan, how: Optimization) -> Result<Rules> {
+    let extract_keys: Rule = if how.version >= SemanticsVersion::V3 {
         Arc::new(ExtractJoinKeys::default())
     } else {
         Arc::new(ExtractEquijoinPredicate::new())
@@ -88,7 +115,7 @@ fn rules(plan: &LogicalPlan, version: SemanticsVersion) -> Result<Rules> {
         Arc::new(PushDownFilters::default()),
         Arc::new(PruneProjections::default()),
     ];
-    if batch::compares_nulls(plan)? {
+    if how.order == JoinOrder::Written || batch::compares_nulls(plan)? {
         rules.retain(|rule| rule.name() != batch::ELIMINATE_CROSS_JOIN);
     }
     Ok(rules)
@@ -112,13 +139,17 @@ pub(crate) fn rewrite(
     plan: LogicalPlan,
     results: Results,
     awaited: bool,
-    version: SemanticsVersion,
+    how: Optimization,
 ) -> Result<LogicalPlan> {
+    let has_ttl = how.has_ttl || joins::has_ttl_hint(&plan)?;
     let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan)?)?;
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
-    let plan = volatile::project_volatile_calls(run(rules(&plan, version)?, plan)?, results)?;
+    let plan = volatile::project_volatile_calls(run(rules(&plan, how)?, plan)?, results)?;
+    let order = if has_ttl { how.order.min(JoinOrder::Connected) } else { how.order };
+    let plan = top_n::detect_top_n(plan, results)?;
+    let plan = with_ordered_joins(plan, order, Engine::Streaming, results)?;
     // A Top-N emits retractions even if the OVER that it replaced did not.
-    let plan = volatile::project_volatile_calls(top_n::detect_top_n(plan, results)?, results)?;
+    let plan = volatile::project_volatile_calls(plan, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Subqueries have only now become joins, which may need watermarks.
     let plan = watermarks::drop_unused_watermarks(&plan, awaited)?;
@@ -135,8 +166,30 @@ pub(crate) fn rewrite(
     let plan = metadata::drop_unused_normalizations(run(last_rules(), plan)?)?;
     // Their keys may no longer be needed.
     let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
+    let plan = if has_ttl { Transformed::no(plan) } else { joins::narrow_joins(plan, results)? };
+    let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
     let plan = top_n::drop_unused_ranks(plan)?;
     Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
+}
+
+/// Orders the joins of an optimized plan, unless a stream would lose its unique key. Views, upsert sinks
+/// and clients identify rows by that key.
+fn with_ordered_joins(
+    plan: LogicalPlan,
+    order: JoinOrder,
+    engine: Engine,
+    results: Results,
+) -> Result<LogicalPlan> {
+    let Some(ordered) = joins::order_joins(&plan, order, engine, results)? else { return Ok(plan) };
+    let rules: Rules =
+        vec![Arc::new(ExtractJoinKeys::default()), Arc::new(PruneProjections::default())];
+    let ordered = run(rules, ordered)?;
+    let key = |plan| -> Result<Option<BTreeSet<usize>>> {
+        let keys = stream::derive(plan, results)?.properties.upsert_keys;
+        Ok(keys.into_iter().next().map(BTreeSet::from_iter))
+    };
+    let written = key(&plan)?.filter(|_| engine == Engine::Streaming);
+    Ok(if written.is_none() || written == key(&ordered)? { ordered } else { plan })
 }
 
 /// Optimizes an analyzed expression over `schema` as [`rewrite`] does those of a plan.

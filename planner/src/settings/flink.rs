@@ -130,9 +130,9 @@ pub(super) static KEYS: &[FlinkKey] = &[
     any("table.exec.uid", "operator ids are derived from the query"),
     any("table.exec.window-agg.buffer-size-limit", OPERATORS),
     any("table.generated-code", OPERATORS),
-    any("table.optimizer", "the planner has no tuning options"),
+    any("table.optimizer", "the planner has no such option"),
     only("table.plan.compile.catalog-objects", &["ALL"], OPERATORS, OPERATORS),
-    any("table.planner", "the planner has no tuning options"),
+    any("table.planner", "the planner has no such option"),
     any("taskmanager", PROCESSES),
 ];
 
@@ -185,11 +185,7 @@ mod tests {
             ("execution.checkpointing.mode", "EXACTLY_ONCE", "processing is always exactly-once"),
             ("execution.checkpointing.mode", "at-least-once", "processing is always exactly-once"),
             ("Table.Exec.Mini-Batch.Enabled", "true", BATCHED),
-            (
-                "table.optimizer.agg-phase-strategy",
-                "TWO_PHASE",
-                "the planner has no tuning options",
-            ),
+            ("table.optimizer.agg-phase-strategy", "TWO_PHASE", "the planner has no such option"),
             ("restart-strategy.exponential-delay.jitter-factor", "0.1", RESTART_DELAYS),
             ("state.backend.type", "rocksdb", STATE),
             (

@@ -68,6 +68,7 @@ pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
+pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
@@ -111,7 +112,7 @@ pub(super) const KEYS: &[Key] = &[
     },
     Key {
         name: MAX_PARALLELISM,
-        default: "256",
+        default: "1600",
         kind: Kind::Number { min: 1, max: 32768 },
         description: "number of key groups; limits parallelism and cannot change on restore; \
             -1: the default",
@@ -355,6 +356,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "UTC",
         kind: Kind::TimeZone,
         description: "session time zone: how instants are shown, and where their days begin",
+    },
+    Key {
+        name: REORDER_JOINS,
+        default: "true",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether joins are ordered by keys, filters and the sizes of tables",
     },
     Key {
         name: DIALECT,

@@ -263,6 +263,11 @@ impl Settings {
         self.value(keys::EMPTY_AGGREGATES).eq_ignore_ascii_case("true")
     }
 
+    /// Returns `table.optimizer.join-reorder-enabled`.
+    pub(crate) fn reorders_joins(&self) -> bool {
+        self.value(keys::REORDER_JOINS).eq_ignore_ascii_case("true")
+    }
+
     /// Returns whether `table.exec.time-predicates` is `continuous`.
     pub(crate) fn follows_clock(&self) -> bool {
         self.value(keys::TIME_PREDICATES).eq_ignore_ascii_case("continuous")

@@ -303,6 +303,31 @@ JOINS = [
     ),
 ]
 
+# Jobs whose manifests have each kind of choice of the planner.
+CHOICES = [
+    appending(
+        "join_order",
+        "ChangelogJoin",
+        "id INT, paid INT, note INT",
+        "SELECT e.id, p.paid, CHAR_LENGTH(e.note)\n"
+        "FROM events e JOIN payments p ON e.id = p.id JOIN events f ON p.paid % 50 = f.v % 50\n"
+        "JOIN payments q ON f.id = q.id WHERE q.k = 'ant'",
+    ),
+    updating(
+        "join_bound",
+        "ChangelogJoin",
+        "id INT, note INT",
+        "SELECT id, CHAR_LENGTH(note) FROM events WHERE v > (SELECT AVG(paid) FROM payments)",
+    ),
+    updating(
+        "join_count",
+        "ChangelogJoin",
+        "k STRING, matches BIGINT, note INT",
+        "SELECT e.k, COUNT(p.one), CHAR_LENGTH(MAX(e.note)) FROM events e\n"
+        "LEFT JOIN (SELECT id, 1 AS one FROM payments) p ON e.id = p.id GROUP BY e.k",
+    ),
+]
+
 RANK_COLUMNS = "k STRING, id INT, place BIGINT, note INT"
 LONGEST_FIRST = "PARTITION BY k ORDER BY CHAR_LENGTH(note) DESC, v DESC, id"
 TOP_N = updating(

@@ -736,6 +736,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("tables", jobs.TABLES),
         Formats("formats"),
         Ordered("ordered", ordered.JOBS),
+        Streams("choices", jobs.CHOICES),
         Maintained("maintained"),
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),

@@ -17,7 +17,12 @@ pub(crate) const HEAD_FORMAT: u16 = 1;
 /// The format version of the attempt record that [`Head::attempt`] names.
 pub const ATTEMPT_FORMAT: u16 = 1;
 /// The format version of [`Manifest`]. Earlier versions are described in [`super::migration`].
-pub(crate) const FORMAT: u16 = 4;
+pub(crate) const FORMAT: u16 = 5;
+/// The version of a manifest without choices, which release 0.2 can read too.
+pub(crate) const FORMAT_WITHOUT_CHOICES: u16 = 4;
+
+/// What the planner has chosen for a script, by subject, such as the order of each group of joins.
+pub type PlanChoices = BTreeMap<String, String>;
 
 /// The only mutable object in a job's checkpoint store. It records who may commit and which
 /// checkpoints exist. Anything that it does not reference is garbage.
@@ -128,6 +133,9 @@ pub struct Manifest {
     /// default dialect and UTC.
     #[serde(default = "super::semantics::unrecorded", with = "super::semantics")]
     pub semantics: Semantics,
+    /// The choices that its script was planned with; none before format 5.
+    #[serde(default, skip_serializing_if = "PlanChoices::is_empty")]
+    pub choices: PlanChoices,
 }
 
 impl Manifest {
@@ -310,6 +318,7 @@ mod tests {
             sinks: [(key(9), vec!["{}".to_owned()])].into(),
             tables: [(key(9), "out".to_owned())].into(),
             query: Some(Arc::default()),
+            choices: PlanChoices::new(),
             semantics: Semantics {
                 zone: "Asia/Tokyo".parse().expect("a zone"),
                 ..Semantics::default()

@@ -6,6 +6,7 @@
 //! | 1 | single-node | ancestors, the tables written, the outline of the query, the semantics |
 //! | 2 | 0.1.0 | the outline of the query, the semantics |
 //! | 3 | builds before 0.2.0 | the semantics |
+//! | 4 | 0.2.0 | the choices of the planner, which made none |
 
 use std::collections::{BTreeMap, BTreeSet};
 

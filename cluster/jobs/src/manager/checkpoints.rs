@@ -4,18 +4,31 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, ErrorKind};
 
 use super::{
-    Effect, Failure, JobManager, JobState, Kept, PendingCheckpoint, Start, StoreOperation, Trigger,
-    WorkerId, WorkerSnapshot,
+    Effect, Failure, JobManager, JobState, Kept, PendingCheckpoint, PlanChoices, Start,
+    StoreOperation, Trigger, WorkerId, WorkerSnapshot,
 };
 
 /// The interval between retries of a final checkpoint, a savepoint or a checkpoint for a move.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl JobManager {
+    /// Sets the semantics that the graph was planned with, for the job's checkpoints to record.
+    #[must_use]
+    pub fn with_semantics(self, semantics: Semantics) -> Self {
+        Self { semantics, ..self }
+    }
+
+    /// Sets the choices that the graph was planned with, for the job's checkpoints to record.
+    #[must_use]
+    pub fn with_choices(self, choices: PlanChoices) -> Self {
+        Self { choices, ..self }
+    }
+
     /// Returns whether the job takes checkpoints. A query does so only to publish its dead letters.
     fn takes_checkpoints(&self) -> bool {
         self.config.durable || self.graph.has_dead_letters()
@@ -128,7 +141,7 @@ impl JobManager {
             let manifest = pending.complete(
                 self.committed,
                 &self.graph,
-                (&self.outline, self.semantics),
+                (&self.outline, self.semantics, &self.choices),
                 generation,
                 attempt,
                 &self.ancestors,

@@ -29,7 +29,7 @@ use self::message::{
 use self::pending::PendingCheckpoint;
 use self::restart::RestartPolicy;
 use crate::checkpoint::Kept;
-use crate::checkpoint::manifest::{Ancestor, Manifest};
+use crate::checkpoint::manifest::{Ancestor, Manifest, PlanChoices};
 use crate::checkpoint::outline::Outline;
 
 /// Runs one job: places its tasks, takes and commits its checkpoints, and restarts or ends it.
@@ -55,6 +55,7 @@ pub struct JobManager {
     /// The description of the graph that checkpoints record. It is the same at every parallelism.
     outline: Arc<Outline>,
     semantics: Semantics,
+    choices: PlanChoices,
     state: JobState,
     generation: Generation,
     attempt: Attempt,
@@ -186,18 +187,13 @@ impl JobManager {
             view: None,
             outline: Arc::new(Outline::of(&graph)),
             semantics: Semantics::default(),
+            choices: PlanChoices::new(),
             graph,
         };
         let restores = job.config.restore.is_some();
         job.enter(if restores { JobState::Restoring } else { JobState::Scheduling }, effects);
         effects.push(Effect::Prepare);
         job
-    }
-
-    /// Sets the semantics that the graph was planned with, for the job's checkpoints to record.
-    #[must_use]
-    pub fn with_semantics(self, semantics: Semantics) -> Self {
-        Self { semantics, ..self }
     }
 
     /// Sets whether the first checkpoint is taken as soon as the tasks run. It makes the initial

@@ -12,7 +12,8 @@ use rainstorm_engine::{Attempt, Epoch, Generation};
 use super::message::{WorkerId, WorkerSnapshot};
 use crate::checkpoint::Kept;
 use crate::checkpoint::manifest::{
-    Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState,
+    Ancestor, CheckpointRef, FORMAT, FORMAT_WITHOUT_CHOICES, Manifest, OperatorKey, PlanChoices,
+    SourceState,
 };
 use crate::checkpoint::outline::Outline;
 use crate::restore;
@@ -71,7 +72,7 @@ impl PendingCheckpoint {
         &mut self,
         committed: Epoch,
         graph: &JobGraph,
-        (query, semantics): (&Arc<Outline>, Semantics),
+        (query, semantics, choices): (&Arc<Outline>, Semantics, &PlanChoices),
         generation: Generation,
         attempt: Attempt,
         ancestors: &[Ancestor],
@@ -102,7 +103,7 @@ impl PendingCheckpoint {
         }
         sinks.retain(|_, committables| !committables.is_empty());
         let manifest = Arc::new(Manifest {
-            format: FORMAT,
+            format: if choices.is_empty() { FORMAT_WITHOUT_CHOICES } else { FORMAT },
             checkpoint: CheckpointRef {
                 generation: generation.0,
                 attempt: attempt.0,
@@ -123,6 +124,7 @@ impl PendingCheckpoint {
                 .collect(),
             query: Some(Arc::clone(query)),
             semantics,
+            choices: choices.clone(),
         });
         self.manifest = Some(Arc::clone(&manifest));
         manifest

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
 use rainstorm_engine::connector::Committable;
-use rainstorm_engine::connector::timeline::{ManagedScan, Reads};
+use rainstorm_engine::connector::timeline::ManagedScan;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{OperatorId, StageId};
@@ -122,6 +122,5 @@ impl JobManager {
 /// reached, because a later removal of rows rebuilds the view.
 pub(super) fn may_lose_rows(graph: &JobGraph, stage: StageId) -> bool {
     let source = graph.stage(stage).source.as_ref();
-    let mark = source.and_then(|source| ManagedScan::of(&source.options).ok().flatten());
-    mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)) && !mark.relation.is_log)
+    source.and_then(|it| ManagedScan::ticked_relation(&it.options)).is_some_and(|it| !it.is_log)
 }

@@ -70,14 +70,21 @@ impl JobRecords {
     /// # Errors
     /// `Storage`. A damaged checkpoint is skipped, because it cannot be restored.
     pub async fn latest_manifests(&self, name: &str, writer: &str) -> Result<Vec<Manifest>> {
-        let (steps, mut found) = (steps_of(&*self.files, name).await?, Vec::new());
-        for store in stores_in(&self.files, &steps, writer).await? {
-            match manifest_in(&store, Restore { epoch: 0 }).await {
-                Err(Error::Restore { .. }) => {}
-                read => found.extend(read?),
-            }
-        }
-        Ok(found)
+        self.manifests(name, Restore { epoch: 0 }, writer).await
+    }
+
+    /// Returns the manifests that `restore` selects, one for each job of the script that has one.
+    ///
+    /// # Errors
+    /// `Storage`. A damaged checkpoint is skipped, because the restore itself reports it.
+    pub async fn manifests(
+        &self,
+        name: &str,
+        restore: Restore,
+        writer: &str,
+    ) -> Result<Vec<Manifest>> {
+        let steps = steps_of(&*self.files, name).await?;
+        Self::manifests_at(&self.files, &steps, restore, writer).await
     }
 
     /// Returns the same as [`semantics`](Self::semantics) for any `steps` directory.
@@ -90,11 +97,25 @@ impl JobRecords {
         restore: Restore,
         writer: &str,
     ) -> Result<Vec<Semantics>> {
+        let manifests = Self::manifests_at(files, steps, restore, writer).await?;
+        Ok(manifests.iter().map(|manifest| manifest.semantics).collect())
+    }
+
+    /// Returns the same as [`manifests`](Self::manifests) for any `steps` directory.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn manifests_at(
+        files: &Arc<dyn ObjectStore>,
+        steps: &Path,
+        restore: Restore,
+        writer: &str,
+    ) -> Result<Vec<Manifest>> {
         let mut found = Vec::new();
         for store in stores_in(files, steps, writer).await? {
             match manifest_in(&store, restore).await {
                 Err(Error::Restore { .. }) => {}
-                read => found.extend(read?.map(|manifest| manifest.semantics)),
+                read => found.extend(read?),
             }
         }
         Ok(found)

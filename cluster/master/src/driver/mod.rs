@@ -75,6 +75,8 @@ pub struct JobRun {
     pub graph: SharedGraph,
     /// The semantics that the graph was planned with.
     pub semantics: Semantics,
+    /// The choices that its script was planned with.
+    pub choices: rainstorm_jobs::PlanChoices,
     /// The configuration of its job manager.
     pub config: JobConfig,
     /// Its checkpoint store.
@@ -192,6 +194,7 @@ async fn drive_to_end(
     let mut driver = Driver::new(runner, job, run);
     let mut manager = JobManager::start(config, graph, clock.instant(), &mut effects)
         .with_semantics(driver.run.semantics)
+        .with_choices(driver.run.choices.clone())
         .with_initial_checkpoint(driver.has_enumerators);
     if let Some(View { plan, .. }) = &driver.view {
         manager = manager.on_timeline(plan.sink, plan.ticked.clone());
@@ -273,7 +276,8 @@ impl Driver {
     fn offer_workers(&self, manager: &mut JobManager, effects: &mut Vec<Effect>) {
         // Counting takes a pass over all jobs, and a running job gets another offer before it restarts.
         let is_running = manager.state() == JobState::Running;
-        let used = if is_running { BTreeMap::new() } else { self.runner.jobs.used_slots() };
+        let used =
+            if is_running { BTreeMap::new() } else { self.runner.jobs.used_slots(&self.job) };
         let mut workers = self.runner.workers.slots(&used);
         let lost = self.job.lost_workers();
         if workers.iter().any(|worker| !lost.contains(&worker.worker)) {

@@ -88,6 +88,7 @@ impl Test {
             resumes: false,
             graph: graph(connector),
             semantics: Semantics::default(),
+            choices: rainstorm_jobs::PlanChoices::new(),
             config: JobConfig { restore, ..JobConfig::new(id) },
             store: store.clone(),
             supersedes: vec![],

@@ -299,10 +299,11 @@ impl Jobs {
         jobs
     }
 
-    /// Returns how many slots running jobs use on each worker.
-    pub(crate) fn used_slots(&self) -> BTreeMap<WorkerId, usize> {
+    /// Returns how many slots the other running jobs use on each worker.
+    pub(crate) fn used_slots(&self, except: &Job) -> BTreeMap<WorkerId, usize> {
         let mut used = BTreeMap::new();
-        for job in lock(&self.all).iter().filter(|job| !job.state().is_end()) {
+        for job in lock(&self.all).iter().filter(|job| !job.state().is_end() && job.id != except.id)
+        {
             for (worker, slots) in job.slots() {
                 *used.entry(worker).or_default() += slots;
             }

@@ -1,18 +1,25 @@
-//! Infers tables from their files or their schema registries for the planner, and records the results.
+//! Tells the planner what only stored data knows: the columns and the sizes of tables, and the choices
+//! of a restored job. It records the answers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::SystemClock;
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_engine::connector::filesystem::feed::is_written_by_jobs;
 use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
+use rainstorm_engine::connector::filesystem::managed::Snapshot;
+use rainstorm_engine::connector::filesystem::size::estimated_rows;
 use rainstorm_engine::connector::inference::column_lookup;
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::PlanChoices;
+use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::infer::{Inference, InferenceScope};
-use rainstorm_timeline::Opener;
+use rainstorm_timeline::{Opener, Timestamp};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -26,13 +33,31 @@ const SDFS: &str = "sdfs://";
 pub struct FileInference {
     storage: Storage,
     tables: Arc<Mutex<InferredTables>>,
+    /// The answer for each subject that has been asked about.
+    choices: Arc<Mutex<BTreeMap<String, Option<String>>>>,
+    /// Whether a new subject keeps its written plan.
+    is_fixed: bool,
 }
 
 impl FileInference {
     /// Creates an inference that answers from `known`, and reads `storage` for other tables.
     #[must_use]
     pub fn new(storage: Storage, known: InferredTables) -> Self {
-        Self { storage, tables: Arc::new(Mutex::new(known)) }
+        let tables = Arc::new(Mutex::new(known));
+        Self { storage, tables, choices: Arc::default(), is_fixed: false }
+    }
+
+    /// Makes it repeat these choices and make no others. With `None`, the planner chooses.
+    pub(crate) fn with_choices(self, stored: Option<&PlanChoices>) -> Self {
+        let Some(stored) = stored else { return self };
+        let choices = stored.iter().map(|(subject, it)| (subject.clone(), Some(it.clone())));
+        Self { choices: Arc::new(Mutex::new(choices.collect())), is_fixed: true, ..self }
+    }
+
+    /// Returns the stored choices and those that have been made since.
+    pub(crate) fn choices(&self) -> PlanChoices {
+        let choices = lock(&self.choices).clone().into_iter();
+        choices.filter_map(|(subject, choice)| Some((subject, choice?))).collect()
     }
 
     /// Returns the known tables and those that have been inferred since.
@@ -97,6 +122,34 @@ impl Inference for Blocking {
         let found = self.cancelled.run_until_cancelled(is_written_by_jobs(options, &context));
         self.runtime.block_on(found).ok_or_else(cancelled)?
     }
+
+    fn rows(&self, table: &TableDefinition) -> Option<u64> {
+        let rows = self.cancelled.run_until_cancelled(rows_of(&self.inference.storage, table));
+        // The scan reports any error, and an earlier statement may still create the files.
+        self.runtime.block_on(rows)?.ok()?
+    }
+
+    fn choose(&self, subject: &str, best: &dyn Fn() -> Option<String>) -> Option<String> {
+        if let Some(known) = lock(&self.inference.choices).get(subject) {
+            return known.clone();
+        }
+        let choice = if self.inference.is_fixed { None } else { best() };
+        lock(&self.inference.choices).insert(subject.to_owned(), choice.clone());
+        choice
+    }
+}
+
+/// Estimates the rows of a managed relation, or of a bounded table of files.
+async fn rows_of(storage: &Storage, table: &TableDefinition) -> Result<Option<u64>> {
+    let timeline = storage.extension::<Arc<Opener>>().and_then(|opener| opener.if_open());
+    if let Some((timeline, relation)) = timeline.zip(table.managed()) {
+        let newest = timeline.read(&[relation], Timestamp::default(), Duration::ZERO).await?;
+        return Ok(newest.snapshots.values().next().map(Snapshot::estimated_rows));
+    }
+    if table.connector != DEFAULT_CONNECTOR || table.options.contains_key(MONITOR_INTERVAL) {
+        return Ok(None);
+    }
+    estimated_rows(storage, &table.options, table.columns.len()).await
 }
 
 fn cancelled() -> Error {

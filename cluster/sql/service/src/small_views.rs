@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rainstorm_engine::Result;
 use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads};
+use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan};
 use rainstorm_engine::graph::{JobGraph, SourceSpec};
 use rainstorm_jobs::{Manifest, StatePlace};
 use rainstorm_master::registry::job::Job;
@@ -23,10 +23,7 @@ const STATE_BYTES_MAX: u64 = 64 << 20;
 
 /// Returns the inputs of a job, if all of them are followed by ticks.
 fn ticked_inputs(graph: &JobGraph) -> Option<Vec<Arc<Definition>>> {
-    let input = |source: &SourceSpec| {
-        let mark = ManagedScan::of(&source.options).ok()??;
-        matches!(mark.reads, Reads::Ticks(_)).then_some(mark.relation)
-    };
+    let input = |source: &SourceSpec| ManagedScan::ticked_relation(&source.options);
     graph.stages.iter().filter_map(|stage| stage.source.as_ref()).map(input).collect()
 }
 

@@ -31,6 +31,8 @@ mod retained_checkpoints;
 mod retention;
 mod selection;
 mod sink;
+#[doc(hidden)]
+pub mod size;
 mod source;
 mod specs;
 mod system_data;

@@ -276,6 +276,11 @@ pub trait Connector: Debug + Send + Sync {
         TargetRead::Untracked
     }
 
+    /// Returns the number of rows of a table, if its options say so. Joins are ordered by it.
+    fn declared_rows(&self, _options: &Values) -> Option<u64> {
+        None
+    }
+
     /// Returns whether the splits of a table are files.
     fn has_files(&self) -> bool {
         false

@@ -210,6 +210,12 @@ impl ManagedScan {
         options.get(SCAN).map(|json| decode(json)).transpose()
     }
 
+    /// Returns the relation that a scan with these options follows by ticks, if it does.
+    pub fn ticked_relation(options: &Values) -> Option<Arc<Definition>> {
+        let mark = Self::of(options).ok()??;
+        matches!(mark.reads, Reads::Ticks(_)).then_some(mark.relation)
+    }
+
     /// Adds the mark to the options of a scan.
     pub fn add_to(&self, options: &mut Values) {
         options.insert(SCAN.to_owned(), serde_json::json!(self).to_string());

@@ -110,6 +110,13 @@ pub struct JobSettings {
     pub is_view: bool,
 }
 
+impl JobSettings {
+    /// The default of `pipeline.max-parallelism`. It divides evenly among 200 subtasks, and within a
+    /// seventh among any other number. [`Default`] has that of release 0.2 and earlier.
+    #[doc(hidden)]
+    pub const SQL_KEY_GROUPS: u16 = 1600;
+}
+
 impl Default for JobSettings {
     fn default() -> Self {
         Self {

@@ -76,7 +76,7 @@ fn other_hints_are_refused_by_name() {
     for (sql, expected) in [
         (
             "SELECT /*+ BROADCAST(n) */ n FROM numbers",
-            "unsupported 1:12: the hint BROADCAST is not supported (the supported hints are OPTIONS after a table name and STATE_TTL after SELECT)",
+            "unsupported 1:12: the hint BROADCAST is not supported (the supported hints are OPTIONS after a table name, and STATE_TTL and ORDERED after SELECT)",
         ),
         (
             "SELECT n FROM numbers /*+ OPTION('a' = 'b') */",

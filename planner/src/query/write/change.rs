@@ -146,8 +146,7 @@ pub(super) fn in_batch_mode(
         let prepared = plan.map_err(place)?;
         let plan = cast(&prepared, coerce(prepared.clone(), context).map_err(place)?)?;
         check_constants(&plan).map_err(place)?;
-        let diagnose = |error: DataFusionError| from_datafusion_in(&error, query);
-        BatchPlan::of(plan, &rejects, &context.session.settings, diagnose).map_err(|error| {
+        BatchPlan::of(plan, &rejects, context, query).map_err(|error| {
             let mut errors = SqlErrors::from(error);
             // No setting makes this statement a stream.
             let is_setting = |help: &mut String| help.starts_with("SET '");

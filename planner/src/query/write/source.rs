@@ -23,7 +23,7 @@ use crate::query::mode::{Inputs, Planned, choose};
 use crate::query::system;
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::{resolve_insert, written_columns};
-use crate::rewrite::rewrite;
+use crate::rewrite::{Optimization, rewrite};
 use crate::script::{JobPlan, QueryOutput};
 use crate::session::QueryContext;
 use crate::statement::{Insert, is_plain_values};
@@ -70,9 +70,8 @@ impl<'a> Source<'a> {
 
     pub(super) fn batch(&self) -> Result<BatchPlan, BatchError> {
         let bound = batch::without_time(self.bound.clone()).map_err(|error| self.place(&error))?;
-        let diagnose = |error: DataFusionError| from_datafusion_in(&error, &*self.insert.source);
-        let settings = &self.context.session.settings;
-        BatchPlan::of(self.assigned(bound, Engine::Batch)?, &self.rejects, settings, diagnose)
+        let plan = self.assigned(bound, Engine::Batch)?;
+        BatchPlan::of(plan, &self.rejects, self.context, &self.insert.source)
     }
 
     /// Plans a job that returns its final rows.
@@ -81,7 +80,8 @@ impl<'a> Source<'a> {
         let plan = self.assigned(bound, Engine::Streaming)?;
         let settings = &self.context.session.settings;
         let lower = || {
-            let plan = rewrite(plan, Results::Final, false, self.context.semantics().version)?;
+            let how = Optimization::of(self.context, &self.insert.source);
+            let plan = rewrite(plan, Results::Final, false, how)?;
             let plan = match share {
                 Coverage::Preferred => plan,
                 Coverage::All => settled(plan, Results::Final)?,

@@ -26,7 +26,7 @@ fn sizes_are_powers_of_1024() {
 
 #[test]
 fn defaults_are_the_engines() {
-    assert_eq!(Settings::default().job_settings(), JobSettings::default());
+    assert_eq!(Settings::default().job_settings(), default_job_settings());
     assert_eq!(Settings::default().parallelism(), None);
     assert_eq!(Settings::default().job_name(), None);
 }
@@ -56,7 +56,7 @@ fn flinks_default_values_are_accepted() {
     settings.set("pipeline.max-parallelism", "-1").unwrap();
     settings.set(BACKOFF_MULTIPLIER, "1.5").unwrap();
     settings.set(BACKOFF_ATTEMPTS, "infinite").unwrap();
-    assert_eq!(settings.job_settings(), JobSettings::default());
+    assert_eq!(settings.job_settings(), default_job_settings());
     for factor in ["0.5", "NaN", "100.5"] {
         assert!(settings.set(BACKOFF_MULTIPLIER, factor).is_err(), "{factor}");
     }
@@ -122,4 +122,16 @@ fn a_bad_value_is_refused_with_what_is_expected() {
     );
     let error = Settings::default().set("table.local-time-zone", "Europe/Berln").unwrap_err();
     assert_eq!(error.help.as_deref(), Some("did you mean 'Europe/Berlin'?"));
+}
+
+fn default_job_settings() -> JobSettings {
+    JobSettings { key_groups: JobSettings::SQL_KEY_GROUPS, ..JobSettings::default() }
+}
+
+#[test]
+fn the_default_key_groups_skew_no_parallelism() {
+    let groups = u64::from(Settings::default().job_settings().key_groups);
+    let skew = |subtasks: u64| (groups.div_ceil(subtasks) * subtasks) as f64 / groups as f64;
+    assert!(skew(200) <= 1.0);
+    assert!((1..=PARALLELISM_MAX).all(|subtasks| skew(subtasks) < 1.15));
 }

@@ -1,6 +1,7 @@
 //! Scripts on a cluster in this process, from a client's point of view.
 
 mod clock;
+mod join_order;
 mod limit;
 mod monitor;
 mod rescale;

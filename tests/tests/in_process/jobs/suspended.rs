@@ -85,7 +85,7 @@ async fn a_job_that_does_not_fit_its_checkpoint_stays_suspended_until_it_is_canc
         files(&testbed).list_with_delimiter(Some(&manifests)).await.expect("list").objects
     {
         let path = manifest.location.to_string();
-        let text = read(&testbed, &path).await.replace("\"key_groups\": 256", "\"key_groups\": 7");
+        let text = read(&testbed, &path).await.replace("\"key_groups\": 1600", "\"key_groups\": 7");
         write(&testbed, &path, text).await;
     }
     let mut testbed = testbed;

@@ -14,7 +14,7 @@ mod generate;
 mod interpret;
 mod named;
 mod ordered;
-mod random;
+pub(crate) mod random;
 mod shrink;
 mod subqueries;
 mod table;

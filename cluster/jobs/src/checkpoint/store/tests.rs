@@ -42,6 +42,7 @@ fn manifest(generation: u64, epoch: u64) -> Manifest {
         tables: BTreeMap::new(),
         query: None,
         semantics: rainstorm_engine::semantics::Semantics::default(),
+        choices: crate::PlanChoices::new(),
     }
 }
 

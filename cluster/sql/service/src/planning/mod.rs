@@ -1,5 +1,6 @@
 //! Plans a script in its session. [`restored`] finds the settings and semantics of a restored one.
 
+mod replanning;
 mod restored;
 
 use std::collections::BTreeMap;
@@ -7,21 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
-use rainstorm_jobs::Failure;
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
+use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
-use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
@@ -30,11 +28,12 @@ use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
 use rainstorm_planner::user::User;
-use rainstorm_proto::client::{ExecuteRequest, Failed};
+use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::replanning::{ReplanInputs, Replanner};
 use crate::events::Stop;
 use crate::inference::FileInference;
 use crate::planning_threads;
@@ -84,29 +83,6 @@ pub(crate) struct Planned {
     pub(crate) replan_inputs: Arc<ReplanInputs>,
 }
 
-/// The inputs for planning a script again, unchanged except for its parallelism.
-#[derive(Debug)]
-pub(crate) struct ReplanInputs {
-    /// The session before the script.
-    session: Session,
-    request: ExecuteRequest,
-    saved: BTreeMap<String, String>,
-    inferred: InferredTables,
-    /// The number of slots when it was planned.
-    pub(crate) slots: usize,
-    /// Whether its parallelism defaulted to the number of slots.
-    pub(crate) by_slots: bool,
-    /// Whether its jobs are rescaled when the number of slots changes.
-    pub(crate) adapts: bool,
-}
-
-impl ReplanInputs {
-    /// Returns the scale of one of its jobs, as first planned.
-    pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
-        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
-    }
-}
-
 impl Planned {
     /// Returns what it changes in the shared catalog.
     pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
@@ -137,37 +113,6 @@ impl Planned {
             _ => None,
         });
         jobs.zip(self.semantics.iter().copied()).filter(|(plan, _)| is_durable(plan))
-    }
-}
-
-/// Plans one job of a script for another parallelism.
-pub(crate) struct Replanner {
-    pub(crate) planner: Arc<ScriptPlanner>,
-    pub(crate) script: Arc<ReplanInputs>,
-    /// The job's position among the script's jobs, from 1.
-    pub(crate) number: usize,
-}
-
-#[async_trait]
-impl Replan for Replanner {
-    async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {
-        let failed = |stop| match stop {
-            Stop::Failed(failed) => failed,
-            Stop::Cancelled(_) | Stop::Disconnected => {
-                Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
-            }
-        };
-        let ReplanInputs { session, request, saved, inferred, .. } = &*self.script;
-        let mut session = session.clone();
-        session.settings.fix_parallelism(parallelism);
-        let planned = self.planner.plan_in(session, request, saved, inferred.clone(), false);
-        let planned = planned.await.map_err(failed)?;
-        let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
-            Step::Job(plan) => Some(plan.graph),
-            _ => None,
-        });
-        let missing = || Failure::new(ErrorKind::Bug, "replanning produced fewer jobs");
-        jobs.nth(self.number - 1).ok_or_else(|| failed(missing().into()))
     }
 }
 
@@ -240,7 +185,20 @@ impl ScriptPlanner {
     ) -> Result<Planned, Stop> {
         let mut session = Session::default();
         session.catalog.inherit(definitions);
-        self.plan_in(session, request, &BTreeMap::new(), InferredTables::default(), false).await
+        let inference = self.inference(InferredTables::default(), None);
+        self.plan_in(session, request, &BTreeMap::new(), inference, false).await
+    }
+
+    /// Returns the inference for one script. Without `stored` choices the planner makes its own, unless
+    /// a master of release 0.2, which knows none, may have to resume the script.
+    fn inference(&self, inferred: InferredTables, stored: Option<&PlanChoices>) -> FileInference {
+        let none = self.has_release_0_2().then(PlanChoices::new);
+        FileInference::new(self.storage.clone(), inferred).with_choices(stored.or(none.as_ref()))
+    }
+
+    /// Returns whether a rolling upgrade from release 0.2 is under way.
+    pub(crate) fn has_release_0_2(&self) -> bool {
+        self.members.has_release("0.2")
     }
 
     /// Infers the types of the parameters of a session's statement.
@@ -326,7 +284,7 @@ impl ScriptPlanner {
         mut session: Session,
         request: &ExecuteRequest,
         saved: &BTreeMap<String, String>,
-        inferred: InferredTables,
+        inference: FileInference,
         times_out: bool,
     ) -> Result<Planned, Stop> {
         let before = session.clone();
@@ -343,7 +301,6 @@ impl ScriptPlanner {
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
         let user = User::of(&script.variables);
-        let inference = FileInference::new(self.storage.clone(), inferred);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, mut steps) = planned.await?;
         connect_moved_view(request, &session, &mut steps)?;
@@ -369,6 +326,7 @@ impl ScriptPlanner {
             request: request.clone(),
             saved: saved.clone(),
             inferred: inference.tables(),
+            choices: inference.choices(),
             slots,
             by_slots,
             adapts: session.settings.adapts(),

@@ -1,8 +1,8 @@
 //! Plans a restored script as it was planned when it started.
 //!
-//! Its settings and definitions come from the job's record, and its version of SQL semantics from
-//! the checkpoints. A script has one version for all its jobs. It adopts the current one if no job
-//! graph changes.
+//! Its settings and definitions come from the job's record, and its version of SQL semantics and the
+//! planner's choices from the checkpoints. A script has one version for all its jobs. It adopts the
+//! current one if no job graph changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use rainstorm_base::format::Format;
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
@@ -32,6 +33,8 @@ struct Started {
     settings: BTreeMap<String, String>,
     version: SemanticsVersion,
     definitions: Definitions,
+    /// `None` if it has no checkpoint.
+    choices: Option<PlanChoices>,
 }
 
 impl ScriptPlanner {
@@ -58,7 +61,11 @@ impl ScriptPlanner {
         if resumed.is_some() {
             started.definitions.clone_from(&kept.definitions);
         }
-        let current = if started.settings.is_empty() && started.definitions == kept.definitions {
+        let chosen = first.as_ref().ok().map(|first| &first.replan_inputs.choices);
+        let is_planned_alike = started.settings.is_empty()
+            && started.definitions == kept.definitions
+            && started.choices.as_ref().is_none_or(|stored| chosen == Some(stored));
+        let current = if is_planned_alike {
             first
         } else {
             let current = Started { version: SemanticsVersion::CURRENT, ..started.clone() };
@@ -90,7 +97,7 @@ impl ScriptPlanner {
         request: &ExecuteRequest,
         started: Started,
     ) -> Planned {
-        if !self.members.has_release("0.2") || current.durable_jobs().next().is_none() {
+        if !self.has_release_0_2() || current.durable_jobs().next().is_none() {
             return current;
         }
         let earlier = Started { version: SemanticsVersion::V2, ..started };
@@ -115,7 +122,8 @@ impl ScriptPlanner {
             session.catalog.inherit(&self.catalog.parse(kept.clone()).await?);
         }
         let inferred = InferredTables::from_json(&started.definitions.inferred)?;
-        Box::pin(self.plan_in(session, request, &started.settings, inferred, !request.detached))
+        let inference = self.inference(inferred, started.choices.as_ref());
+        Box::pin(self.plan_in(session, request, &started.settings, inference, !request.detached))
             .await
     }
 
@@ -140,6 +148,7 @@ impl ScriptPlanner {
                     settings: inherited(saved.semantics, first),
                     version: known(saved.semantics.version, &request.from)?,
                     definitions: Definitions::default(),
+                    choices: Some(saved.choices),
                 }),
                 // Admission reports it.
                 Err(Error::Restore { .. }) => Ok(Started::default()),
@@ -158,16 +167,21 @@ impl ScriptPlanner {
         let definitions = record.definitions().clone();
         let settings = record.last_run.unwrap_or_default().settings;
         // A checkpoint with an older version than another is left from an abandoned run.
-        let mut recorded = records.semantics(&name, restore, &self.writer).await?;
+        let mut recorded = records.manifests(&name, restore, &self.writer).await?;
         if recorded.is_empty()
             && let Some((store, steps)) = self.locations.requested(&name, &storage)
         {
             // Another cluster may have run the job.
             let store: Arc<dyn ObjectStore> = Arc::new(store);
-            recorded = JobRecords::semantics_at(&store, &steps, restore, &self.writer).await?;
+            recorded = JobRecords::manifests_at(&store, &steps, restore, &self.writer).await?;
         }
-        let version = recorded.iter().map(|it| it.version).max().unwrap_or_default();
-        Ok(Started { settings, version: known(version, &name)?, definitions })
+        let version = recorded.iter().map(|it| it.semantics.version).max().unwrap_or_default();
+        // Each has the choices of the whole script.
+        let choices = recorded.into_iter().map(|it| it.choices).reduce(|mut all, more| {
+            all.extend(more);
+            all
+        });
+        Ok(Started { settings, version: known(version, &name)?, definitions, choices })
     }
 
     /// Returns the name of a request's job. The script itself may give it, and may be valid only

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::filesystem::feed::is_following;
 use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
-use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads};
+use rainstorm_engine::connector::timeline::{Definition, ManagedScan};
 use rainstorm_engine::graph::{JobGraph, OperatorNode, OperatorSpec, SourceSpec};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
@@ -212,10 +212,7 @@ impl Scripts {
 
 /// Returns whether a job follows the files of a table.
 fn follows(graph: &JobGraph, table: &Options) -> bool {
-    let is_ticked = |source: &SourceSpec| {
-        let mark = ManagedScan::of(&source.options).ok().flatten();
-        mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
-    };
+    let is_ticked = |source: &SourceSpec| ManagedScan::ticked_relation(&source.options).is_some();
     graph.stages.iter().filter_map(|stage| stage.source.as_ref()).any(|source| {
         source.options.contains_key(MONITOR_INTERVAL)
             && overlap(&source.options, table)

@@ -240,10 +240,7 @@ impl ScriptRun {
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let tables =
             |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
-        let is_ticked = |scan: &SourceSpec| {
-            let mark = ManagedScan::of(&scan.options).ok().flatten();
-            mark.is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
-        };
+        let is_ticked = |scan: &SourceSpec| ManagedScan::ticked_relation(&scan.options).is_some();
         let scans: Vec<_> = sources.flat_map(tables).filter(|scan| !is_ticked(scan)).collect();
         let timeline = self.scripts.runner.timeline();
         let followed = scans.iter().filter(|scan| scan.options.contains_key(MONITOR_INTERVAL));

@@ -1,11 +1,12 @@
 //! Starts the job of a step.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::{Error, JobId};
+use rainstorm_engine::graph::{JobGraph, Node};
+use rainstorm_engine::{Error, JobId, OperatorId};
 use rainstorm_jobs::{CheckpointStore, JobConfig, restore};
 use rainstorm_master::driver::JobRun;
 use rainstorm_master::driver::attempts::LastAttempt;
@@ -29,10 +30,15 @@ impl ScriptRun {
         results: Option<mpsc::Sender<Bytes>>,
     ) -> Result<Arc<Job>, Stop> {
         let (scripts, store) = (&self.scripts, self.checkpoints(number));
-        let last_attempt = match self.submission.as_ref().filter(|_| self.is_resumed) {
+        let mut last_attempt = match self.submission.as_ref().filter(|_| self.is_resumed) {
             Some(submission) => LastAttempt::read(&scripts.node, &store, submission).await?,
             None => None,
         };
+        // Only a checkpoint has the planner's choices, so this leader may have made others.
+        let is_new = |last: &&mut LastAttempt| last.has_no_checkpoint(&last.head);
+        if let Some(last) = last_attempt.as_mut().filter(is_new).filter(|_| self.from.is_none()) {
+            last.graph.take_if(|graph| operator_ids(graph) != operator_ids(&plan.graph));
+        }
         let config = self.config(number, plan, last_attempt.as_ref());
         let scalable = self.scalable(number, plan, &config, last_attempt.as_ref()).await?;
         let now = scripts.node.clock.now_ms();
@@ -54,6 +60,7 @@ impl ScriptRun {
             is_named: self.named && config.durable,
             graph,
             semantics: self.semantics[number - 1],
+            choices: self.replan_inputs.choices.clone(),
             config,
             store,
             supersedes: self.superseded(number),
@@ -138,6 +145,10 @@ impl ScriptRun {
         let manifest = match (config.restore.and(self.restored.get(&number)), &config.from) {
             (Some(checkpoint), _) => self.checkpoints(number).manifest(checkpoint).await?,
             (None, Some(path)) => restore::read_savepoint(&*self.scripts.node.files, path).await?,
+            // A master of that release may have to resume the job.
+            (None, None) if self.scripts.planner.has_release_0_2() => {
+                return Ok(restore::with_earlier_key_groups(graph.clone()));
+            }
             (None, None) => return Ok(graph.clone()),
         };
         Ok(restore::with_stored_ids(graph, &manifest))
@@ -152,4 +163,9 @@ impl ScriptRun {
         let later = self.durable_steps.iter().filter(|later| **later > number);
         later.map(|number| self.checkpoints(*number)).collect()
     }
+}
+
+/// Returns the ids under which the checkpoints of a job hold its state.
+fn operator_ids(graph: &JobGraph) -> BTreeSet<OperatorId> {
+    graph.dataflow().iter().filter(|node| node.is_checkpointed()).map(Node::id).collect()
 }

@@ -60,6 +60,10 @@ impl Connector for Datagen {
         Ok(Arc::new(DatagenSource::from_spec(spec, context)?))
     }
 
+    fn declared_rows(&self, options: &BTreeMap<String, String>) -> Option<u64> {
+        options.get(NUMBER_OF_ROWS.key)?.trim().parse().ok()
+    }
+
     fn add_declared_length(
         &self,
         options: &mut BTreeMap<String, String>,

@@ -18,7 +18,8 @@ use super::change::Change;
 use super::part::Part;
 use super::scan::source::RowsSource;
 use super::scan::{Scan, ScanSpec};
-use super::stored::Files;
+use super::stored::{Files, StoredFile};
+use crate::size::rows_in;
 
 /// The rows of a relation at one timestamp: those of its files, plus later changes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -48,6 +49,20 @@ impl Snapshot {
             Ok(scan) => Arc::new(scan).read(),
             Err(error) => stream::iter([Err(error)]).boxed(),
         }
+    }
+
+    /// Estimates the number of its rows. Each version of a row counts.
+    #[must_use]
+    pub fn estimated_rows(&self) -> u64 {
+        let columns = self.relation.schema.fields().len();
+        let rows = |file: &StoredFile| file.rows.unwrap_or_else(|| rows_in(file.bytes, columns));
+        self.files
+            .list
+            .iter()
+            .map(rows)
+            .chain(self.parts().map(Part::rows))
+            .sum::<u64>()
+            .max(self.end_row)
     }
 
     /// Returns the rows of files without later changes.

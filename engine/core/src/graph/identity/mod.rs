@@ -61,7 +61,9 @@ impl JobGraph {
     /// Adopts the ids of `running`, which is the same query at another parallelism. A restored job
     /// runs under the ids of its checkpoint, which may be those of an earlier release.
     #[must_use]
-    pub fn with_ids_of(self, running: &Self) -> Self {
+    pub fn with_ids_of(mut self, running: &Self) -> Self {
+        // A restored job may have kept an earlier default.
+        self.settings.key_groups = running.settings.key_groups;
         let nodes = running.dataflow();
         self.with_ids(&structural_ids(&nodes).into_iter().zip(nodes.iter().map(Node::id)).collect())
     }

@@ -18,6 +18,7 @@ use rainstorm_core::connector::maintenance::BackgroundMaintenance as _;
 use rainstorm_core::connector::timeline::Definition;
 
 pub use self::files::Files;
+pub(crate) use self::files::StoredFile;
 use super::part::{FOLDER, Part};
 use super::snapshot::Snapshot;
 use crate::commit::log::{CommitLog, Since};

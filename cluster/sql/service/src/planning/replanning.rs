@@ -1,0 +1,74 @@
+//! Plans a running job again, for another parallelism.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rainstorm_engine::ErrorKind;
+use rainstorm_engine::connector::filesystem::infer::InferredTables;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_jobs::{Failure, PlanChoices};
+use rainstorm_master::registry::scale::{Replan, Scale, widths};
+use rainstorm_planner::script::Step;
+use rainstorm_planner::session::Session;
+use rainstorm_proto::client::{ExecuteRequest, Failed};
+
+use super::ScriptPlanner;
+use crate::events::Stop;
+
+/// The inputs for planning a script again, unchanged except for its parallelism.
+#[derive(Debug)]
+pub(crate) struct ReplanInputs {
+    /// The session before the script.
+    pub(super) session: Session,
+    pub(super) request: ExecuteRequest,
+    pub(super) saved: BTreeMap<String, String>,
+    pub(super) inferred: InferredTables,
+    /// What the planner has chosen for it.
+    pub(crate) choices: PlanChoices,
+    /// The number of slots when it was planned.
+    pub(crate) slots: usize,
+    /// Whether its parallelism defaulted to the number of slots.
+    pub(crate) by_slots: bool,
+    /// Whether its jobs are rescaled when the number of slots changes.
+    pub(crate) adapts: bool,
+}
+
+impl ReplanInputs {
+    /// Returns the scale of one of its jobs, as first planned.
+    pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
+        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
+    }
+}
+
+/// Plans one job of a script for another parallelism.
+pub(crate) struct Replanner {
+    pub(crate) planner: Arc<ScriptPlanner>,
+    pub(crate) script: Arc<ReplanInputs>,
+    /// The job's position among the script's jobs, from 1.
+    pub(crate) number: usize,
+}
+
+#[async_trait]
+impl Replan for Replanner {
+    async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {
+        let failed = |stop| match stop {
+            Stop::Failed(failed) => failed,
+            Stop::Cancelled(_) | Stop::Disconnected => {
+                Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
+            }
+        };
+        let ReplanInputs { session, request, saved, inferred, choices, .. } = &*self.script;
+        let mut session = session.clone();
+        session.settings.fix_parallelism(parallelism);
+        let inference = self.planner.inference(inferred.clone(), Some(choices));
+        let planned = self.planner.plan_in(session, request, saved, inference, false);
+        let planned = planned.await.map_err(failed)?;
+        let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
+            Step::Job(plan) => Some(plan.graph),
+            _ => None,
+        });
+        let missing = || Failure::new(ErrorKind::Bug, "replanning produced fewer jobs");
+        jobs.nth(self.number - 1).ok_or_else(|| failed(missing().into()))
+    }
+}
