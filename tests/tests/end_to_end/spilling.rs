@@ -91,8 +91,8 @@ const CASES: [Case; 13] = [
     Case {
         name: "a_sorted_batch_join",
         mode: "batch",
-        query: "SELECT b.n - a.n AS v, a.s FROM t a JOIN t b ON a.n + 7 = b.n
-            ORDER BY a.s OFFSET 599983",
+        query: "SELECT v, LEAST(x, y) AS s FROM (SELECT b.n - a.n AS v, a.s AS x, b.s AS y
+            FROM t a JOIN t b ON a.n + 7 = b.n ORDER BY y OFFSET 599983)",
         totals: "10,70",
     },
     Case {

@@ -114,6 +114,8 @@ impl SpillingJoin {
 
     /// Restores the order and the limit that the join of the undivided rows would have.
     fn in_order(&self, rows: Rows, context: Arc<TaskContext>) -> Result<Rows> {
+        // A sort counts the strings of a whole left side for each batch that shares them.
+        let rows = rows.map_ok(|rows| views::compact(&rows)).boxed();
         let mut plan = plan_of(self.schema(), rows)?;
         if let Some(order) = self.properties.output_ordering() {
             plan = Arc::new(SortExec::new(order.clone(), plan));
