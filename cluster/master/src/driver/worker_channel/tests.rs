@@ -156,3 +156,11 @@ async fn a_client_that_is_gone_ends_the_job() {
     let heard = [test.heard.recv().await, test.heard.recv().await];
     assert!(heard.contains(&Some(Message::Cancel)), "{heard:?}");
 }
+
+#[tokio::test]
+async fn a_worker_is_probed_while_a_checkpoint_is_under_way() {
+    let test = Test::start().await;
+    let trigger = Trigger { epoch: Epoch(7), committed: Epoch(6), is_full: false };
+    test.tell([Command::Trigger(trigger, None)]);
+    assert_eq!(test.worker.asked("start").await, ["trigger 7", "start"]);
+}
