@@ -119,7 +119,7 @@ async fn random_joins_give_the_rows_of_their_written_order() {
     testbed.stop().await;
 }
 
-/// Three tables that never end, or with these numbers of rows.
+/// Declares three tables with these numbers of rows. A table without a number is unbounded.
 fn tables(rows: [Option<u64>; 3]) -> String {
     let table = |(name, rows): (&str, Option<u64>)| {
         let rows = rows.map(|rows| format!(", 'number-of-rows' = '{rows}'")).unwrap_or_default();
