@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::TryStreamExt as _;
 use rainstorm_engine::connector::SplitState;
 use rainstorm_engine::state::{StateKind, StateTables};
 use rainstorm_engine::{Epoch, ErrorKind, OperatorId, Result};
@@ -44,8 +45,8 @@ pub(crate) async fn report(
     } = gathered;
     chain.add_spilled(spilled);
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
-    let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
-    let (state, reserved, failure) = match write(chain, tables, is_full, &mut writer).await {
+    let writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
+    let (state, reserved, failure) = match write(chain, tables, is_full, &writer).await {
         Ok(state) => (state, chain.compact(held_bytes, &writer), None),
         // The tasks continue without this checkpoint, and the next one covers their committables.
         Err(error) if error.kind() == ErrorKind::Retry => {
@@ -57,7 +58,7 @@ pub(crate) async fn report(
         epoch: epoch.0,
         state,
         reserved,
-        written_bytes: writer.written_bytes,
+        written_bytes: writer.written_bytes(),
         failure,
         sources: splits.into_iter().map(|(id, splits)| source_splits(id, splits)).collect(),
         sinks: committables
@@ -82,16 +83,14 @@ async fn write(
     chain: &mut DeltaChain,
     tables: StateTables,
     is_full: bool,
-    writer: &mut PartWriter,
+    writer: &PartWriter,
 ) -> Result<Vec<StateReference>> {
     let (full, deltas) = tables.into_iter().partition(|(_, table)| table.kind == StateKind::Full);
     let mut state = chain.append(deltas, writer).await?;
     if is_full {
         state = chain.rewrite(writer).await?;
     }
-    for part in parts(full) {
-        state.push(writer.write(part, true).await?);
-    }
+    state.extend(writer.write_all(parts(full)).try_collect::<Vec<_>>().await?);
     Ok(state)
 }
 

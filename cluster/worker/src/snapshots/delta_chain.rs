@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::state::{Merger, SpilledDelta, StateKind, StateTables, gather};
 use rainstorm_engine::{OperatorId, Result};
@@ -70,7 +72,7 @@ impl DeltaChain {
     }
 
     /// Copies the spilled deltas to files, with one file in memory at a time.
-    async fn write_spilled(&mut self, writer: &mut PartWriter) -> Result<()> {
+    async fn write_spilled(&mut self, writer: &PartWriter) -> Result<()> {
         while !self.spilled.is_empty() {
             let rest = self.spilled.clone();
             let (part, rest) = run_blocking(move || read_part(rest)).await?;
@@ -89,7 +91,7 @@ impl DeltaChain {
     pub(crate) async fn append(
         &mut self,
         deltas: StateTables,
-        writer: &mut PartWriter,
+        writer: &PartWriter,
     ) -> Result<Vec<StateReference>> {
         if self.inline.is_none() || !deltas.is_empty() || !self.spilled.is_empty() {
             self.write(deltas, writer).await?;
@@ -102,7 +104,7 @@ impl DeltaChain {
     }
 
     /// Merges deltas with the unwritten ones, and writes the result unless it stays inline.
-    async fn write(&mut self, deltas: StateTables, writer: &mut PartWriter) -> Result<()> {
+    async fn write(&mut self, deltas: StateTables, writer: &PartWriter) -> Result<()> {
         self.inline = None;
         if let Err(error) = self.write_spilled(writer).await {
             self.unwritten.extend(deltas);
@@ -111,9 +113,11 @@ impl DeltaChain {
         let (unwritten, is_first) = (std::mem::take(&mut self.unwritten), self.files.is_empty());
         let bytes = bytes_of(&unwritten) + bytes_of(&deltas);
         let merged = move || merge(unwritten, deltas, is_first).map(parts);
-        let mut parts = run_sized(bytes, merged).await?;
-        while let Some(part) = parts.pop_front() {
-            match writer.write(part.clone(), parts.is_empty()).await {
+        let parts = run_sized(bytes, merged).await?;
+        let mut results = pin!(writer.write_all(parts.clone()));
+        let mut parts = parts.into_iter();
+        while let Some((result, part)) = results.next().await.zip(parts.next()) {
+            match result {
                 Ok(reference @ StateReference { location: Some(Location::Inline(_)), .. }) => {
                     (self.inline, self.unwritten) = (Some(reference), part);
                 }
@@ -131,7 +135,7 @@ impl DeltaChain {
     ///
     /// # Errors
     /// `Storage`. The chain is unchanged.
-    pub(crate) async fn rewrite(&mut self, writer: &mut PartWriter) -> Result<Vec<StateReference>> {
+    pub(crate) async fn rewrite(&mut self, writer: &PartWriter) -> Result<Vec<StateReference>> {
         self.compaction = None;
         self.files = merge_files(&self.files, self.unwritten.clone(), true, writer).await?;
         (self.unwritten, self.inline) = (Vec::new(), None);
@@ -159,11 +163,12 @@ impl DeltaChain {
         if self.compaction.is_none() {
             let of = self.first_due(held_bytes)?..self.files.len();
             let prefix = format!("{}merged-", writer.prefix);
-            let mut writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
+            let writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
             let (files, is_first) = (self.files[of.clone()].to_vec(), of.start == 0);
-            let merged = tokio::spawn(async move {
-                merge_files(&files, Vec::new(), is_first, &mut writer).await
-            });
+            let merged =
+                tokio::spawn(
+                    async move { merge_files(&files, Vec::new(), is_first, &writer).await },
+                );
             self.compaction =
                 Some(Compaction { of, prefix, merged: AbortOnDropHandle::new(merged) });
         }
@@ -231,7 +236,7 @@ async fn merge_files(
     files: &[File],
     newest: StateTables,
     is_first: bool,
-    writer: &mut PartWriter,
+    writer: &PartWriter,
 ) -> Result<Vec<File>> {
     let (mut merger, mut merged) = (Merger::default(), Vec::new());
     let mut live = merger.older(newest)?;
@@ -251,7 +256,7 @@ async fn merge_files(
     Ok(merged)
 }
 
-async fn write_file(tables: StateTables, writer: &mut PartWriter) -> Result<File> {
+async fn write_file(tables: StateTables, writer: &PartWriter) -> Result<File> {
     Ok(File::new(writer.write(tables.clone(), false).await?, &tables))
 }
 
@@ -312,9 +317,8 @@ mod tests {
             if random.random_bool(0.1) {
                 store.inject(&[[WriteOutcome::Lost, WriteOutcome::ReplyLost][epoch % 2]]);
             }
-            let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
-            let Ok(state) = chain.append(change(&mut values, &mut random), &mut writer).await
-            else {
+            let writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
+            let Ok(state) = chain.append(change(&mut values, &mut random), &writer).await else {
                 failures += 1;
                 continue;
             };
@@ -342,13 +346,12 @@ mod tests {
         let (store, mut random) = (Arc::new(LossyStore::default()), StdRng::seed_from_u64(2));
         let (mut chain, mut values) = (DeltaChain::default(), BTreeMap::new());
         for epoch in 0..40 {
-            let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
-            let mut state =
-                chain.append(change(&mut values, &mut random), &mut writer).await.unwrap();
+            let writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
+            let mut state = chain.append(change(&mut values, &mut random), &writer).await.unwrap();
             if epoch % 5 == 4 {
                 store.inject(&[WriteOutcome::Lost]);
-                chain.rewrite(&mut writer).await.unwrap_err();
-                state = chain.rewrite(&mut writer).await.unwrap();
+                chain.rewrite(&writer).await.unwrap_err();
+                state = chain.rewrite(&writer).await.unwrap();
                 let is_own = |it: &StateReference| match &it.location {
                     Some(Location::Path(path)) => path.starts_with(&writer.prefix),
                     _ => false,
@@ -363,37 +366,37 @@ mod tests {
 
     #[tokio::test]
     async fn a_chain_that_only_grows_is_not_rewritten_however_little_it_takes_in_memory() {
-        let mut writer = PartWriter::new(Arc::new(LossyStore::default()), String::new());
+        let writer = PartWriter::new(Arc::new(LossyStore::default()), String::new());
         let mut chain = DeltaChain::default();
         let slots: Vec<u64> = (0..COMPACTED_BYTES_MIN as u64 / 8).collect();
         let delta = table(StateKind::Delta { subtask: 0 }, [slots.clone(), slots.clone()]);
-        chain.append(vec![delta.clone()], &mut writer).await.unwrap();
+        chain.append(vec![delta.clone()], &writer).await.unwrap();
         assert_eq!(chain.first_due(0), None);
         let void = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![slots.len() as u64]]);
-        chain.append(vec![void, delta], &mut writer).await.unwrap();
+        chain.append(vec![void, delta], &writer).await.unwrap();
         assert_eq!(chain.first_due(0), Some(0));
     }
 
     #[tokio::test]
     async fn small_state_stays_one_inline_reference_however_often_it_changes() {
         let (store, mut chain) = (Arc::new(LossyStore::default()), DeltaChain::default());
-        let mut writer = PartWriter::new(Arc::clone(&store) as _, String::new());
+        let writer = PartWriter::new(Arc::clone(&store) as _, String::new());
         let mut state = Vec::new();
         for value in 0..200 {
             let deltas = vec![
                 table(StateKind::Tombstones { subtask: 0 }, [vec![value % 2], vec![1]]),
                 table(StateKind::Delta { subtask: 0 }, [vec![value], vec![value % 2]]),
             ];
-            state = chain.append(deltas, &mut writer).await.unwrap();
+            state = chain.append(deltas, &writer).await.unwrap();
         }
         let [StateReference { location: Some(Location::Inline(bytes)), .. }] = &state[..] else {
             panic!("{state:?}");
         };
         assert!(bytes.len() < 1024, "{} bytes", bytes.len());
         assert_eq!(restored(&store, &state).await, [(0, 198), (1, 199)]);
-        let written_bytes = writer.written_bytes;
-        assert_eq!(chain.append(Vec::new(), &mut writer).await.unwrap(), state);
-        assert_eq!(writer.written_bytes, written_bytes, "unchanged state is not encoded again");
+        let written_bytes = writer.written_bytes();
+        assert_eq!(chain.append(Vec::new(), &writer).await.unwrap(), state);
+        assert_eq!(writer.written_bytes(), written_bytes, "unchanged state is not encoded again");
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Writes and reads state in parts of bounded size, to limit the memory needed besides the tables.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use futures::stream::{self, Stream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use rainstorm_base::threads::spawn_blocking;
@@ -16,6 +17,9 @@ use rainstorm_proto::worker::state_reference::Location;
 
 /// The approximate in-memory size of the rows of one file, in bytes.
 pub(crate) const PART_BYTES: usize = 16 << 20;
+/// The number of files that are written at once, so that one is encoded while others wait for the
+/// disk.
+const WRITES_AT_ONCE: usize = 3;
 /// Files below this size in bytes are sent inline in the report.
 const INLINE_BYTES: usize = 64 << 10;
 /// State of up to this size is handled faster than a blocking thread wakes up.
@@ -27,8 +31,8 @@ pub(crate) fn bytes_of(tables: &StateTables) -> usize {
 }
 
 /// Splits tables into parts of one file each, preserving their order.
-pub(crate) fn parts(tables: StateTables) -> VecDeque<StateTables> {
-    let (mut parts, mut part, mut part_bytes) = (VecDeque::new(), Vec::new(), 0);
+pub(crate) fn parts(tables: StateTables) -> Vec<StateTables> {
+    let (mut parts, mut part, mut part_bytes) = (Vec::new(), Vec::new(), 0);
     for (operator, table) in tables {
         let (rows, bytes) = (table.rows.num_rows(), table.row_bytes());
         let pieces = bytes.div_ceil(PART_BYTES).clamp(1, rows.max(1));
@@ -36,7 +40,7 @@ pub(crate) fn parts(tables: StateTables) -> VecDeque<StateTables> {
             part.push((operator, table.slice(piece * rows / pieces..(piece + 1) * rows / pieces)));
             part_bytes += bytes / pieces;
             if part_bytes >= PART_BYTES {
-                parts.push_back(std::mem::take(&mut part));
+                parts.push(std::mem::take(&mut part));
                 part_bytes = 0;
             }
         }
@@ -50,18 +54,33 @@ pub(crate) struct PartWriter {
     pub(crate) store: Arc<dyn ObjectStore>,
     /// No other writer ever uses this prefix.
     pub(crate) prefix: String,
-    pub(crate) written_bytes: u64,
-    count: usize,
+    written_bytes: AtomicU64,
+    count: AtomicU64,
 }
 
 impl PartWriter {
     pub(crate) fn new(store: Arc<dyn ObjectStore>, prefix: String) -> Self {
-        Self { store, prefix, written_bytes: 0, count: 0 }
+        Self { store, prefix, written_bytes: AtomicU64::new(0), count: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Writes a file for each part, and returns the results in order. The last may be inline.
+    pub(crate) fn write_all(
+        &self,
+        parts: Vec<StateTables>,
+    ) -> impl Stream<Item = Result<StateReference>> {
+        let count = parts.len();
+        stream::iter(parts.into_iter().zip(1..))
+            .map(move |(part, number)| self.write(part, number == count))
+            .buffered(WRITES_AT_ONCE)
     }
 
     /// Writes one file, or returns it inline if it is small and `may_inline` is set.
     pub(crate) async fn write(
-        &mut self,
+        &self,
         part: StateTables,
         may_inline: bool,
     ) -> Result<StateReference> {
@@ -72,13 +91,13 @@ impl PartWriter {
         let location = if may_inline && bytes < INLINE_BYTES {
             Location::Inline(pieces.concat().into())
         } else {
-            self.count += 1;
-            let path = format!("{}{}.state", self.prefix, self.count);
+            let number = self.count.fetch_add(1, Ordering::Relaxed) + 1;
+            let path = format!("{}{number}.state", self.prefix);
             let written = self.store.put(&parse(&path)?, PutPayload::from_iter(pieces)).await;
             written.map_err(|error| Error::storage(format!("write state file {path}"), error))?;
             Location::Path(path)
         };
-        self.written_bytes += bytes as u64;
+        self.written_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         Ok(StateReference { location: Some(location), size_bytes: bytes as u64 })
     }
 }
