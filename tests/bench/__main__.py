@@ -14,7 +14,7 @@ from .engines.rainstorm import Runner
 from .hardware import hardware
 from .measures import MEASURES
 from .options import Options, command_line, parse_options
-from .process import UnfinishedError, cargo_build
+from .process import UnfinishedError, optimized_build
 from .results import Call, Measure, Results, build_of
 
 
@@ -54,7 +54,7 @@ def compare_engines(comparison: Comparison, results: Results) -> None:
 
 
 def run_parts(options: Options, results: Results, command: str) -> None:
-    program = options.program or cargo_build("--bin", "rainstorm")
+    program = options.program or optimized_build()
     now = datetime.now(UTC).isoformat(timespec="seconds")
     call = Call(now, build_of(program), command)
     rainstorm = Runner(options, program, options.checkpoint_interval)

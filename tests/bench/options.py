@@ -141,7 +141,7 @@ def add_parts(parser: argparse.ArgumentParser) -> None:
 def add_settings(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group("settings").add_argument
     default = os.environ.get("TEST_PROGRAM") or None
-    add("--program", type=program, default=default, help="default: a new release build")
+    add("--program", type=program, default=default, help="default: a new build by .ci/optimized")
     add("--events", type=positive, default=10_000_000, metavar="N", help="default: %(default)s")
     check = f"events of the untimed check; 0 skips it; default: at most {MAX_CHECK_EVENTS}"
     add("--check-events", type=non_negative, metavar="N", help=check)

@@ -35,6 +35,11 @@ def cargo_build(*target: str) -> Path:
     return Path(next(it["executable"] for it in messages if it.get("executable")))
 
 
+def optimized_build() -> Path:
+    """Builds the program that we ship, and returns its path."""
+    return Path(subprocess.check_output(ROOT / ".ci/optimized", text=True).strip())
+
+
 def timed(work: Callable[[], object]) -> Usage:
     """Returns only the time of work that other processes do."""
     start = time.perf_counter()
