@@ -1,7 +1,6 @@
 -- The workload from which `.ci/optimized` takes its profile. It uses each common operator and format on the data of a shop. It must not
 -- use the queries or the data of a benchmark, whose figures would then be better than a user's.
 
-SET 'parallelism.default' = '2';
 SET 'execution.checkpointing.interval' = '1 s';
 
 CREATE TEMPORARY TABLE numbers (n BIGINT, dice INT, words STRING) WITH (
@@ -64,6 +63,23 @@ SELECT article, id, note FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY article
 INSERT INTO nowhere
 SELECT customer, id, page FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY customer, shop ORDER BY sold_at DESC) AS place FROM sales) WHERE place = 1;
 INSERT INTO nowhere SELECT id, SUM(quantity) OVER (PARTITION BY customer ORDER BY sold_at ROWS 5 PRECEDING), shop FROM sales;
+
+SET 'state.memory-budget' = '48 mb';
+INSERT INTO nowhere SELECT id % 700000, SUM(quantity), MAX(note) FROM sales GROUP BY id % 700000;
+INSERT INTO nowhere SELECT a.id, b.customer, b.note FROM lines AS a JOIN sales AS b ON a.id = b.id + 5000;
+RESET 'state.memory-budget';
+
+RESET 'execution.runtime-mode';
+
+CREATE TABLE stock (id BIGINT PRIMARY KEY, article BIGINT, shop STRING, amount DECIMAL(12, 2));
+CREATE TABLE brands (article BIGINT PRIMARY KEY, brand INT);
+CREATE MATERIALIZED VIEW worth AS SELECT shop, brand, SUM(amount) AS total, MAX(id) AS last FROM stock JOIN brands USING (article) GROUP BY 1, 2;
+INSERT INTO brands SELECT id, brand FROM articles;
+INSERT INTO stock SELECT id, article, shop, amount FROM sales WHERE id <= 400000;
+UPDATE stock SET amount = amount + 1 WHERE id % 5 = 0;
+DELETE FROM stock WHERE id % 7 = 0;
+FLUSH;
+SELECT total FROM worth WHERE shop = 'shop 1' AND brand = 1;
 
 SET 'execution.runtime-mode' = 'batch';
 
