@@ -229,6 +229,14 @@ async fn off_loopback_tls_and_passwords_are_required() {
     assert!(error.message().contains("requires TLS"), "{error}");
     let rae = login_with_tls(&cluster, own.cert.der(), "rae").await.unwrap();
     assert_eq!(rows(&rae, "SELECT repeat('x', 3000000)").await[0].len(), 3_000_000);
+
+    // A new certificate takes effect once its key is there too, and open sessions continue.
+    fs::write(cluster.here().join("own.crt"), other.cert.pem()).unwrap();
+    login_with_tls(&cluster, own.cert.der(), "rae").await.unwrap();
+    logged(&cluster, &["the previous TLS certificate stays in use", "own.key"]).await;
+    fs::write(cluster.here().join("own.key"), other.signing_key.serialize_pem()).unwrap();
+    login_with_tls(&cluster, other.cert.der(), "rae").await.unwrap();
+    assert_eq!(rows(&rae, "SELECT 1").await, ["1"]);
 }
 
 #[tokio::test]
