@@ -52,6 +52,8 @@
 
 mod compat;
 
+#[doc(hidden)]
+pub use rainstorm_core::postgres;
 pub use rainstorm_core::{
     Attempt, Epoch, Error, ErrorKind, Generation, JobId, Opaque, OperatorId, Result, RowKind,
     StageId, batch, escape, hash, option, row_kinds, secret, semantics, spawn_blocking, storage,

@@ -29,6 +29,7 @@ use rainstorm_functions::TO_COARSER;
 use crate::bind::{PinnedExpression, StagedExpression};
 use crate::check::types::{check_constants, check_types};
 use crate::check::{sizes, subquery_depth};
+use crate::coerce::recursion::analyze_recursion;
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
     arguments, arithmetic, common_type, conversions, decimals, flink_arguments, literals, map_keys,
@@ -124,7 +125,8 @@ fn join_subqueries(
     walk(plan, &[&by_key, &|plan| scalar::allow_missing_rows(plan, engine, functions)], &[])
 }
 
-/// Analyzes the pinned parts of a bound plan with their own semantics. It must precede [`prepare`].
+/// Analyzes the pinned parts of a bound plan with their own semantics, and its recursive queries. It
+/// must precede [`prepare`].
 ///
 /// # Errors
 /// If types in these parts are incompatible.
@@ -134,9 +136,14 @@ pub(crate) fn seal_pinned(
     context: QueryContext<'_>,
 ) -> Result<LogicalPlan> {
     let mut plan = plan;
-    if has_node::<Pinned>(&plan)? {
+    let is_recursive = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::RecursiveQuery(_)));
+    if has_node::<Pinned>(&plan)? || any_node(&plan, is_recursive)? {
         // Copies of a WITH query must get their own call numbers while these are still visible.
         let sealed = repeated_ctes::renumber_repeated_calls(plan)?.rewrite_down(|node| {
+            if let LogicalPlan::RecursiveQuery(query) = &node {
+                let plan = analyze_recursion(query, |part| analyze(part, engine, context))?;
+                return Ok(Transformed::yes(plan_of(Sealed { plan })));
+            }
             let Some(Pinned { input, semantics }) = node_of(&node) else {
                 return Ok(Transformed::no(node));
             };

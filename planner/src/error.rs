@@ -43,6 +43,18 @@ pub enum SqlErrorCode {
     /// An INSERT leaves out a column that is NOT NULL. Users see it as an invalid statement.
     #[doc(hidden)]
     MissingValue,
+    /// An INSERT writes a column that is GENERATED ALWAYS. Users see it as an invalid statement.
+    #[doc(hidden)]
+    GeneratedValue,
+    /// A literal is not a value of its type. Users see it as a type error.
+    #[doc(hidden)]
+    InvalidValue,
+    /// A statement changes something although that is forbidden. Users see it as an invalid statement.
+    #[doc(hidden)]
+    ReadOnly,
+    /// A statement needs a transaction. Users see it as an invalid statement.
+    #[doc(hidden)]
+    NoTransaction,
 }
 
 impl SqlErrorCode {
@@ -56,11 +68,15 @@ impl SqlErrorCode {
             Self::UnknownColumn => "unknown_column",
             Self::UnknownFunction => "unknown_function",
             Self::Ambiguous => "ambiguous",
-            Self::Type => "type",
+            Self::Type | Self::InvalidValue => "type",
             Self::Unsupported => "unsupported",
             Self::InvalidOption => "invalid_option",
             Self::InvalidSetting => "invalid_setting",
-            Self::InvalidStatement | Self::MissingValue => "invalid_statement",
+            Self::InvalidStatement
+            | Self::MissingValue
+            | Self::GeneratedValue
+            | Self::ReadOnly
+            | Self::NoTransaction => "invalid_statement",
             Self::Exists => "exists",
             Self::Internal => "internal",
             Self::Cancelled => "cancelled",

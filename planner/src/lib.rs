@@ -77,6 +77,8 @@ mod stored;
 mod stream;
 mod subquery;
 mod table_options;
+#[doc(hidden)]
+pub mod transaction;
 pub mod types;
 pub mod user;
 mod visit;

@@ -15,6 +15,7 @@ use rainstorm_core::semantics::Semantics;
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::settings::ReadSettings;
 use crate::statement::SecretCommand;
+use crate::transaction::TransactionStep;
 use crate::user::UserCommand;
 use crate::write::WritePlan;
 
@@ -120,6 +121,9 @@ pub enum Step {
     /// FLUSH, which waits until all views have every acknowledged write.
     #[doc(hidden)]
     Flush,
+    /// A change to the transaction of the session.
+    #[doc(hidden)]
+    Transaction(TransactionStep),
 }
 
 /// The directory of a dropped table, which the planner had chosen.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_core::semantics::Semantics;
+use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
 use crate::catalog::{
@@ -113,8 +113,19 @@ pub struct QueryContext<'a> {
 }
 
 impl QueryContext<'_> {
-    /// Returns the dialect, time zone and version that give the query its meaning.
+    /// Returns the dialect, time zone and version that give a resolved query its meaning. Name
+    /// resolution translates PostgreSQL's dialect to the default one.
     pub(crate) fn semantics(&self) -> Semantics {
-        self.session.settings.semantics()
+        let written = self.session.settings.semantics();
+        if self.is_postgres() {
+            Semantics { dialect: Dialect::Default, ..written }
+        } else {
+            written
+        }
+    }
+
+    /// Returns whether the query is written in PostgreSQL's dialect.
+    pub(crate) fn is_postgres(&self) -> bool {
+        self.session.settings.is_postgres()
     }
 }

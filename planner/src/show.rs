@@ -1,5 +1,6 @@
 //! The results of SHOW and DESCRIBE, and the conversion of definitions back to SQL.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use arrow::compute::kernels::comparison;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use rainstorm_core::connector::DIALECT;
-use rainstorm_core::semantics::Semantics;
+use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
 use crate::catalog::{
@@ -107,11 +108,9 @@ pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<Record
 
 /// Describes a table's columns.
 pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
-    let defaults = table.defaults();
+    let defaults = default_clauses(table);
     let extras = |column: &Column| match &column.kind {
-        ColumnKind::Physical => {
-            defaults.get(&column.name).map(|sql| format!("DEFAULT {sql}")).unwrap_or_default()
-        }
+        ColumnKind::Physical => defaults.get(&column.name).cloned().unwrap_or_default(),
         ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };
@@ -158,7 +157,7 @@ impl Relation {
                 let mut table = (**table).clone();
                 table.set_indexes(&[]);
                 table.set_mutable(false);
-                if table.dialect() != session.dialect {
+                if (table.dialect() == Dialect::Flink) != session.is_flink() {
                     table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 }
                 table.to_sql()
@@ -192,7 +191,7 @@ impl TableDefinition {
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {
-        let defaults = self.defaults();
+        let defaults = default_clauses(self);
         let mut lines: Vec<String> =
             self.columns.iter().map(|it| column_sql(it, defaults.get(&it.name))).collect();
         if let Some((_, expr)) = &self.watermark {
@@ -202,6 +201,9 @@ impl TableDefinition {
         if !self.primary_key.is_empty() {
             let enforcement = if self.has_enforced_key() { "" } else { " NOT ENFORCED" };
             lines.push(format!("PRIMARY KEY ({}){enforcement}", names_sql(&self.primary_key)));
+        }
+        for (name, condition) in self.checks() {
+            lines.push(format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(&name)));
         }
         let mut sql = format!(
             "CREATE {}TABLE {} (\n  {}\n)",
@@ -226,6 +228,13 @@ impl TableDefinition {
     }
 }
 
+/// Returns the DEFAULT or the GENERATED clause of each column that has one.
+fn default_clauses(table: &TableDefinition) -> BTreeMap<String, String> {
+    let defaults = table.defaults().into_iter().map(|(name, sql)| (name, format!("DEFAULT {sql}")));
+    let identities = table.identities().into_iter().map(|(name, it)| (name, it.sql().to_owned()));
+    defaults.chain(identities).collect()
+}
+
 fn column_sql(column: &Column, default: Option<&String>) -> String {
     let name = identifier_sql(&column.name);
     let typed =
@@ -236,7 +245,7 @@ fn column_sql(column: &Column, default: Option<&String>) -> String {
         ColumnKind::Metadata(metadata) => format!("{typed} {}", metadata_sql(metadata)),
     };
     if let Some(default) = default {
-        let _ = write!(sql, " DEFAULT {default}");
+        let _ = write!(sql, " {default}");
     }
     if let Some(comment) = &column.comment {
         let _ = write!(sql, " COMMENT {}", text_sql(comment));

@@ -56,3 +56,14 @@ pub(crate) fn with_declared_digits(
 pub(crate) fn text_sql(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
+
+/// Returns the function that checks a string and gives it the canonical form of a declared type, if
+/// that is UUID, JSON or JSONB.
+pub(crate) fn input_function(declared: &str) -> Option<&'static str> {
+    match declared {
+        "UUID" => Some("postgres_uuid"),
+        "JSON" => Some("postgres_json"),
+        "JSONB" => Some("postgres_jsonb"),
+        _ => None,
+    }
+}

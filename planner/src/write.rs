@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::BatchQuery;
 
@@ -23,6 +24,8 @@ pub enum WriteKind {
     Update,
     /// DELETE.
     Delete,
+    /// SELECT … FOR UPDATE, which locks the rows that a DELETE would remove.
+    Lock,
 }
 
 impl WriteKind {
@@ -32,12 +35,13 @@ impl WriteKind {
             Self::Insert | Self::Upsert | Self::Overwrite => "INSERT",
             Self::Update => "UPDATE",
             Self::Delete => "DELETE",
+            Self::Lock => "SELECT",
         }
     }
 
     /// Returns whether the statement chooses among all rows of its table.
     pub fn reads_table(self) -> bool {
-        matches!(self, Self::Overwrite | Self::Update | Self::Delete)
+        matches!(self, Self::Overwrite | Self::Update | Self::Delete | Self::Lock)
     }
 }
 
@@ -55,6 +59,10 @@ pub struct WritePlan {
     pub has_versions: bool,
     /// Its NOT NULL columns, as indices.
     pub required: Vec<usize>,
+    /// Its CHECK constraints, with their names.
+    pub checks: Vec<(String, Arc<dyn PhysicalExpr>)>,
+    /// The identity columns in which NULL stands for the next value, as indices.
+    pub generated: Vec<usize>,
     /// The rows of an INSERT, with the table's columns. If an INSERT has none, the next step is a
     /// bounded job that returns them.
     pub source: Option<Arc<BatchQuery>>,
@@ -71,7 +79,8 @@ pub struct WritePlan {
 impl WritePlan {
     /// Returns whether the next step returns its rows.
     pub fn has_job(&self) -> bool {
-        self.source.is_none() && !matches!(self.kind, WriteKind::Update | WriteKind::Delete)
+        self.source.is_none()
+            && !matches!(self.kind, WriteKind::Update | WriteKind::Delete | WriteKind::Lock)
     }
 
     /// Returns whether it may give an existing row another key.

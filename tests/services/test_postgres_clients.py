@@ -367,7 +367,7 @@ def test_the_catalog_shows_no_options_or_secrets(port, reader):
         ("SELECT * FROM pg_class, orders", errors.UndefinedTable),
         ("SELECT relfrozenxid FROM pg_class", errors.UndefinedColumn),
         ("SELECT pg_relation_filepath(oid) FROM pg_class", errors.UndefinedFunction),
-        ("WITH c AS (SELECT * FROM pg_class) SELECT * FROM c", errors.FeatureNotSupported),
+        ("SELECT * FROM pg_class NATURAL JOIN pg_type", errors.FeatureNotSupported),
         ("SELECT * FROM pg_am FULL JOIN pg_type ON true", errors.FeatureNotSupported),
         ("SELECT DISTINCT ON (relkind) relname FROM pg_class", errors.FeatureNotSupported),
         ('SELECT relname FROM pg_class ORDER BY relname COLLATE "de"', errors.FeatureNotSupported),

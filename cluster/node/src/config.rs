@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, SystemClock};
+use rainstorm_engine::semantics::Dialect;
 use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
@@ -84,6 +85,9 @@ pub struct ClientAccess {
     pub local: LocalAccess,
     /// The address at which a master serves the PostgreSQL protocol.
     pub postgres: Option<SocketAddr>,
+    /// The dialect in which the sessions at that address start.
+    #[doc(hidden)]
+    pub postgres_dialect: Option<Dialect>,
     /// The address at which a master serves the HTTP API, the console, and gRPC to users.
     pub http: Option<SocketAddr>,
     /// The names by which clients may call that address, beside `localhost` and the node's own.

@@ -18,10 +18,10 @@ pub(super) enum Command {
     Empty,
     /// A statement of Rainstorm's SQL.
     Sql(StatementText),
-    Begin,
-    End(Ending),
+    Control(Control, StatementText),
     /// SET or RESET of a setting of PostgreSQL.
     Set(&'static str, Option<String>),
+    SetLocal(&'static str, Option<String>),
     /// SHOW of such a setting.
     Show(&'static str),
     Declare {
@@ -44,13 +44,33 @@ pub(super) enum Command {
     Accepted(&'static str),
 }
 
-/// How a transaction ends.
+/// A statement that controls transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum Control {
+    Begin,
+    /// START TRANSACTION.
+    Start,
+    /// SET TRANSACTION, or SET SESSION CHARACTERISTICS.
+    Set,
+    Savepoint,
+    Release,
+    RollbackTo,
     Commit,
     Rollback,
-    /// ROLLBACK TO, after which it continues.
-    ToSavepoint,
+}
+
+impl Control {
+    pub(super) fn tag(self) -> &'static str {
+        match self {
+            Self::Begin => "BEGIN",
+            Self::Start => "START TRANSACTION",
+            Self::Set => "SET",
+            Self::Savepoint => "SAVEPOINT",
+            Self::Release => "RELEASE",
+            Self::Commit => "COMMIT",
+            Self::RollbackTo | Self::Rollback => "ROLLBACK",
+        }
+    }
 }
 
 impl Command {
@@ -94,20 +114,30 @@ impl Parser<'_> {
         let Some(Token::Word(first)) = self.tokens.first() else { return Ok(None) };
         self.next = 1;
         Ok(Some(match first.value.to_uppercase().as_str() {
-            "BEGIN" | "START" if !self.accept("STATEMENT") => Command::Begin,
-            "COMMIT" | "END" => Command::End(Ending::Commit),
+            "BEGIN" if !self.accept("STATEMENT") => self.control(Control::Begin),
+            "START" if !self.accept("STATEMENT") => self.control(Control::Start),
+            "COMMIT" | "END" => self.control(Control::Commit),
             "ROLLBACK" | "ABORT" => {
                 let _ = self.accept("WORK") || self.accept("TRANSACTION");
-                Command::End(if self.accept("TO") { Ending::ToSavepoint } else { Ending::Rollback })
+                let is_partial = self.accept("TO");
+                self.control(if is_partial { Control::RollbackTo } else { Control::Rollback })
             }
-            "SAVEPOINT" => Command::Accepted("SAVEPOINT"),
-            "RELEASE" => Command::Accepted("RELEASE"),
+            "SAVEPOINT" => self.control(Control::Savepoint),
+            "RELEASE" => self.control(Control::Release),
+            // Nothing listens, tables are compacted by themselves, and plans need no statistics.
+            "UNLISTEN" => Command::Accepted("UNLISTEN"),
+            "VACUUM" => Command::Accepted("VACUUM"),
+            "ANALYZE" if !self.accept("TABLE") => Command::Accepted("ANALYZE"),
             "SET" => return self.set(),
             "RESET" if self.accept("ALL") => self.end(Command::ResetAll)?,
             "RESET" => return Ok(self.whole_setting().map(|name| Command::Set(name, None))),
             "SHOW" => return Ok(self.whole_setting().map(Command::Show)),
             "DECLARE" => self.declare()?,
             "FETCH" => self.fetch()?,
+            "PREPARE" => {
+                let error = StatementError::unsupported("PREPARE");
+                return Err(error.with_hint("use the prepared statements of a driver"));
+            }
             "MOVE" => return Err(StatementError::unsupported("MOVE")),
             "CLOSE" => Command::Close(self.name_or_all()?),
             "DEALLOCATE" => {
@@ -120,25 +150,27 @@ impl Parser<'_> {
         }))
     }
 
+    fn control(&self, control: Control) -> Command {
+        Command::Control(control, self.sql.clone())
+    }
+
     fn set(&mut self) -> Result<Option<Command>> {
         let is_local = self.accept("LOCAL");
         self.accept("SESSION");
         if self.accept("TRANSACTION") || self.accept("CHARACTERISTICS") {
-            return Ok(Some(Command::Accepted("SET")));
+            return Ok(Some(self.control(Control::Set)));
         }
         let Some(name) = self.setting() else { return Ok(None) };
-        if is_local {
-            return Err(StatementError::unsupported("SET LOCAL").with_hint("use SET and RESET"));
-        }
+        let set = if is_local { Command::SetLocal } else { Command::Set };
         let _ = self.accept("TO") || self.accept_token(&Token::Eq);
         if self.accept("DEFAULT") || self.accept("LOCAL") {
-            return self.end(Command::Set(name, None)).map(Some);
+            return self.end(set(name, None)).map(Some);
         }
         let part = |token: &&Token| match token {
             Token::Comma => ", ".to_owned(),
             token => text_of(token).unwrap_or_else(|| token.to_string()),
         };
-        Ok(Some(Command::Set(name, Some(self.tokens[self.next..].iter().map(part).collect()))))
+        Ok(Some(set(name, Some(self.tokens[self.next..].iter().map(part).collect()))))
     }
 
     /// Parses the name of a setting of PostgreSQL, if one is next.
@@ -266,6 +298,7 @@ impl Parser<'_> {
             match text_of(token).unwrap_or_else(|| token.to_string()).to_uppercase().as_str() {
                 "WITH" | "(" | "," | ")" | "FORMAT" => {}
                 name @ ("CSV" | "TEXT") => format.is_csv = name == "CSV",
+                "BINARY" => format.is_binary = true,
                 "HEADER" => format.has_header = Some(self.switch()),
                 // It only makes PostgreSQL faster.
                 "FREEZE" => drop(self.switch()),

@@ -64,6 +64,7 @@ impl Connection {
             let ends_cycle = client.import.is_none() && (query.take().is_some() || is_sync);
             if let Err(error) = &answered {
                 client.out.error(error);
+                client.fail();
                 is_skipping = !ends_cycle;
             }
             // A failed write ends the loop.

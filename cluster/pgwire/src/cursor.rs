@@ -11,7 +11,7 @@ use rainstorm_sql_service::service::rows::{Columns, Execution, Output};
 use rainstorm_sql_service::sql_state;
 use tokio::time::timeout;
 
-use super::value::{Encoder, Type, is_binary};
+use super::value::{Encoder, Type, is_binary, shown_name};
 use super::wire::{Writer, c_string};
 
 /// How long the rows of a bounded result wait for more before they are written.
@@ -133,14 +133,14 @@ impl Layout {
     pub(super) fn new(columns: &Columns, formats: &[i16]) -> Result<Self> {
         let fields = columns.schema.fields();
         let layout = fields.iter().enumerate().map(|(index, field)| {
-            Ok((Type::of_arrow(field.data_type()), is_binary(formats, index, fields.len())?))
+            Ok((Type::of_field(field), is_binary(formats, index, fields.len())?))
         });
         layout.collect::<Result<_>>().map(Self)
     }
 
     pub(super) fn describe(&self, columns: &Columns, out: &mut Writer) -> Result<()> {
         let fields = columns.schema.fields().iter().zip(&self.0).map(|(field, (of, is_binary))| {
-            let (name, modifier) = (c_string(field.name()), Type::modifier(field.data_type()));
+            let (name, modifier) = (c_string(&shown_name(field)), of.modifier(field.data_type()));
             FieldDescription::new(name, 0, 0, of.oid(), of.size(), modifier, i16::from(*is_binary))
         });
         out.send(&RowDescription::new(fields.collect()))

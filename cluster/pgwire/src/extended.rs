@@ -144,6 +144,7 @@ impl Extended {
             let message = format!("portal \"{name}\" does not exist");
             StatementError::new(sql_state::INVALID_CURSOR_NAME, message)
         })?;
+        client.check_not_aborted(&portal.statement.command)?;
         let mut started = match portal.started.take() {
             Some(started) => started,
             None => client.start(&portal.statement.command, &portal.values).await?,
@@ -185,12 +186,18 @@ async fn parameter_types(
     let mut types = oids.iter().map(|oid| Type::of_oid(*oid)).collect::<Result<Vec<_>>>()?;
     let Some(sql) = command.sql() else { return Ok(types) };
     types.resize(types.len().max(sql.parameter_count()), Type::UNKNOWN);
-    if types.contains(&Type::UNKNOWN) && !super::catalog::answers(sql) {
-        for (number, inferred) in client.session.parameter_types(sql).await? {
-            let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));
-            if let Some(declared) = declared.filter(|declared| **declared == Type::UNKNOWN) {
-                *declared = Type::of_arrow(&inferred);
-            }
+    let inferred: Vec<_> = if !types.contains(&Type::UNKNOWN) {
+        Vec::new()
+    } else if super::catalog::answers(sql) {
+        super::catalog::oid_arrays(sql).into_iter().map(|number| (number, Type::OIDS)).collect()
+    } else {
+        let fields = client.session.parameter_types(sql).await?;
+        fields.into_iter().map(|(number, field)| (number, Type::of_field(&field))).collect()
+    };
+    for (number, inferred) in inferred {
+        let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));
+        if let Some(declared) = declared.filter(|declared| **declared == Type::UNKNOWN) {
+            *declared = inferred;
         }
     }
     Ok(types)

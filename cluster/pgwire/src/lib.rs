@@ -36,6 +36,7 @@ use object_store::ObjectStore;
 use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
+use rainstorm_engine::semantics::Dialect;
 use rainstorm_net::accept::connections;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::route::Route;
@@ -74,6 +75,23 @@ impl PostgresServer {
         listener: TcpListener,
         access: LocalAccess,
         tls: Option<ServerTls>,
+        masters: (Route, Option<Current>),
+        files: Arc<dyn ObjectStore>,
+        clock: ClockRef,
+    ) -> Result<Self, Error> {
+        Self::start_in(None, listener, access, tls, masters, files, clock)
+    }
+
+    /// Like [`start`](Self::start), with the dialect in which sessions start.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub fn start_in(
+        dialect: Option<Dialect>,
+        listener: TcpListener,
+        access: LocalAccess,
+        tls: Option<ServerTls>,
         (leader, own): (Route, Option<Current>),
         files: Arc<dyn ObjectStore>,
         clock: ClockRef,
@@ -86,6 +104,7 @@ impl PostgresServer {
         let admission = Admission {
             local: address.ip().is_loopback().then_some(access),
             tls,
+            dialect,
             throttle: Throttle::new("postgres", Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
             leaders: Arc::new(Leaders::new(leader, clock).beside(own, files)),

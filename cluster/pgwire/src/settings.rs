@@ -1,6 +1,6 @@
 //! The settings of PostgreSQL that drivers send and read.
 //!
-//! Two of them stand for settings of the session. The others are either fixed, or are stored and
+//! Some of them stand for settings of the session. The others are either fixed, or are stored and
 //! have no effect.
 
 use std::borrow::Cow;
@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
 use rainstorm_engine::time::Zone;
+use rainstorm_planner::prepared::parse_boolean;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
@@ -16,6 +17,8 @@ use super::wire::{Writer, c_string};
 
 pub(super) const TIME_ZONE: &str = "TimeZone";
 pub(super) const ISOLATION: &str = "transaction_isolation";
+const READ_ONLY: &str = "transaction_read_only";
+const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
 const ZONE_KEY: &str = "table.local-time-zone";
 
 /// What SET does.
@@ -23,15 +26,17 @@ const ZONE_KEY: &str = "table.local-time-zone";
 enum Effect {
     /// It changes this setting of the session.
     Alias(&'static str),
+    /// Like `Alias`. In a dialect without transactions, it also accepts values that the session refuses.
+    Lenient(&'static str),
     /// It succeeds only if the value begins with one of these, ignoring case.
     Fixed(&'static [&'static str]),
     Stored,
 }
 
-use Effect::{Alias, Fixed, Stored};
+use Effect::{Alias, Fixed, Lenient, Stored};
 
 /// Each setting's name, default and effect. Clients are told the first [`REPORTED`] of them.
-const KNOWN: [(&str, &str, Effect); 22] = [
+const KNOWN: [(&str, &str, Effect); 23] = [
     ("application_name", "", Stored),
     ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
     ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
@@ -43,17 +48,18 @@ const KNOWN: [(&str, &str, Effect); 22] = [
     (TIME_ZONE, "UTC", Alias(ZONE_KEY)),
     ("bytea_output", "hex", Fixed(&["hex"])),
     ("client_min_messages", "notice", Stored),
-    ("default_transaction_isolation", "read committed", Stored),
-    ("default_transaction_read_only", "off", Fixed(&["off", "false"])),
+    ("default_transaction_isolation", "read committed", Lenient("transaction.isolation")),
+    (DEFAULT_READ_ONLY, "off", Alias("transaction.read-only")),
     ("extra_float_digits", "1", Stored),
-    ("idle_in_transaction_session_timeout", "0", Stored),
-    ("lock_timeout", "0", Stored),
+    ("idle_in_transaction_session_timeout", "10min", Lenient("transaction.idle-timeout")),
+    ("jit", "off", Stored),
+    ("lock_timeout", "0", Lenient("transaction.lock-timeout")),
     ("max_identifier_length", "63", Fixed(&[])),
     ("search_path", "public", Stored),
     ("server_version_num", "150000", Fixed(&[])),
     ("statement_timeout", "0", Alias("statement-timeout")),
     (ISOLATION, "read committed", Stored),
-    ("transaction_read_only", "off", Fixed(&["off", "false"])),
+    (READ_ONLY, "off", Fixed(&["off", "false"])),
 ];
 const REPORTED: usize = 9;
 
@@ -88,13 +94,37 @@ impl Settings {
         session: &'a Session,
         (name, default, effect): (&'static str, &'static str, Effect),
     ) -> Cow<'a, str> {
+        let stored = || self.stored.get(name).map(String::as_str);
         let value = match effect {
+            _ if name == ISOLATION && session.is_postgres() => {
+                let open = session.transaction().map(|open| open.isolation.name());
+                open.or(session.setting("transaction.isolation"))
+            }
+            _ if name == READ_ONLY || name == DEFAULT_READ_ONLY => {
+                let open = session.transaction().filter(|_| name == READ_ONLY);
+                let by_default =
+                    || session.setting("transaction.read-only").and_then(parse_boolean);
+                open.map(|open| open.is_read_only)
+                    .or_else(by_default)
+                    .filter(|it| *it)
+                    .map(|_| "on")
+            }
             Alias(key) => session.setting(key),
-            Fixed(_) | Stored => self.stored.get(name).map(String::as_str),
+            Lenient(key) => stored().or(session.setting(key)),
+            Fixed(_) | Stored => stored(),
         };
         let value = value.unwrap_or(default);
         let opposite = if name == TIME_ZONE { opposite_offset(value) } else { None };
         opposite.map_or(Cow::Borrowed(value), Cow::Owned)
+    }
+
+    /// Returns the value that restores a setting, which is `None` if it has not been set.
+    pub(super) fn explicit(&self, session: &Session, name: &str) -> Option<String> {
+        let is_set = match find(name)?.2 {
+            Alias(key) | Lenient(key) => session.setting(key).is_some(),
+            Fixed(_) | Stored => self.stored.contains_key(name),
+        };
+        is_set.then(|| self.get(session, name))
     }
 
     pub(super) fn zone(session: &Session) -> Zone {
@@ -132,7 +162,22 @@ impl Settings {
             (Alias(key), value) if name == TIME_ZONE => {
                 session.set(key, value.map(zone_name).as_deref()).await?;
             }
+            (Alias(key), Some(value)) if name == DEFAULT_READ_ONLY => {
+                let value =
+                    parse_boolean(value).map_or(value, |on| if on { "true" } else { "false" });
+                session.set(key, Some(value)).await?;
+            }
             (Alias(key), value) => session.set(key, value).await?,
+            (Lenient(key), value) => match (session.set(key, value).await, value) {
+                (Err(_), Some(value)) if !session.is_postgres() => {
+                    drop(self.stored.insert(name, value.to_owned()));
+                }
+                (outcome, _) => outcome.map(|()| drop(self.stored.remove(name)))?,
+            },
+            (Stored, Some(_)) if name == ISOLATION && session.is_postgres() => {
+                let error = StatementError::unsupported("SET transaction_isolation");
+                return Err(error.with_hint("use SET TRANSACTION ISOLATION LEVEL"));
+            }
             (Fixed(allowed), Some(value))
                 if !allowed.iter().any(|it| value.to_ascii_lowercase().starts_with(it)) =>
             {

@@ -7,11 +7,13 @@ use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
+use rainstorm_engine::semantics::Dialect;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::service::login::login_of;
+use rainstorm_sql_service::service::session::DIALECT;
 use rainstorm_sql_service::sql_state;
 use rainstorm_sql_service::users::Identity;
 use rainstorm_sql_service::users::throttle::Throttle;
@@ -33,6 +35,8 @@ pub(super) struct Admission {
     /// listener has a loopback address, and then TLS is required too.
     pub(super) local: Option<LocalAccess>,
     pub(super) tls: Option<ServerTls>,
+    /// The dialect in which sessions start, if the operator has chosen one.
+    pub(super) dialect: Option<Dialect>,
     pub(super) throttle: Throttle,
     pub(super) backends: Backends,
     pub(super) leaders: Arc<Leaders>,
@@ -117,6 +121,12 @@ impl Admission {
                 format!("too many connections: the limit is {}", self.backends.capacity());
             StatementError::new(sql_state::TOO_MANY_CONNECTIONS, message)
         })?;
+        if self.dialect.is_none() {
+            client.enable_notices();
+        }
+        if let Some(dialect) = self.dialect.filter(|dialect| *dialect != Dialect::Default) {
+            client.settings.set_default(&mut client.session, DIALECT, dialect.name()).await?;
+        }
         for (name, value) in &startup.parameters {
             match name.as_str() {
                 "user" => client.settings.user = value.to_lowercase(),

@@ -155,6 +155,11 @@ impl Writer {
         self.send(&NoticeResponse::new(fields("WARNING", &warning)))
     }
 
+    pub(super) fn notice(&mut self, message: &str, hint: &str) -> Result<()> {
+        let notice = StatementError::new(sql_state::SUCCESS, message).with_hint(hint);
+        self.send(&NoticeResponse::new(fields("NOTICE", &notice)))
+    }
+
     pub(super) fn error(&mut self, error: &StatementError) {
         self.is_broken |= self.send(&ErrorResponse::new(fields("ERROR", error))).is_err();
     }

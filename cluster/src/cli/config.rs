@@ -92,6 +92,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "memory-limit", variable: MEMORY_LIMIT_VARIABLE, commands: SERVERS },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
+    Setting { name: "pg-dialect", variable: "RAINSTORM_PG_DIALECT", commands: MASTERS },
     Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: MASTERS },
     Setting { name: "query-limit", variable: "RAINSTORM_QUERY_LIMIT", commands: MASTERS },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },

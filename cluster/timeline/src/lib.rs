@@ -35,7 +35,7 @@ mod write;
 
 pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 
-pub use self::caching::{Probe, stored_bytes};
+pub use self::caching::{Probe, stored_bytes, with_uncommitted};
 pub use self::follow::Follower;
 pub use self::opener::Opener;
 pub use self::read::{Behind, Moment};

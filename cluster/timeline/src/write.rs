@@ -142,13 +142,26 @@ impl Timeline {
         write: Write,
         guard: impl Any + Send,
     ) -> Result<Timestamp> {
-        let Write { parts, is_update, notes } = write;
-        if parts.is_empty() && notes.is_empty() {
-            return Ok(self.now());
+        self.write_all(vec![(url.to_owned(), write)], guard).await
+    }
+
+    /// Like [`write`](Self::write), for the changes of several tables. All get one timestamp.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn write_all(
+        &self,
+        writes: Vec<(String, Write)>,
+        guard: impl Any + Send,
+    ) -> Result<Timestamp> {
+        let mut entries = Vec::new();
+        for (url, Write { parts, is_update, notes }) in writes {
+            if !parts.is_empty() || !notes.is_empty() {
+                entries.extend(self.with(&url, |relation| relation.definition_entries())?);
+                entries.push((url, Entry::Write { parts, is_update, notes }));
+            }
         }
-        let mut entries = self.with(url, |relation| relation.definition_entries())?;
-        entries.push((url.to_owned(), Entry::Write { parts, is_update, notes }));
-        self.commit(entries, guard).await
+        if entries.is_empty() { Ok(self.now()) } else { self.commit(entries, guard).await }
     }
 
     /// Returns whether a job is replacing the rows of a table.

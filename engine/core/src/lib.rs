@@ -26,6 +26,8 @@ pub mod json;
 pub mod memory;
 mod opaque;
 pub mod option;
+#[doc(hidden)]
+pub mod postgres;
 pub mod secret;
 pub mod semantics;
 pub mod storage;

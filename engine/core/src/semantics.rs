@@ -2,7 +2,7 @@
 
 use crate::time::Zone;
 
-/// The value of `table.sql-dialect`. Both dialects have the same syntax.
+/// The value of `table.sql-dialect`. All dialects have the same syntax.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Dialect {
     /// Functions that both PostgreSQL and Flink have follow PostgreSQL.
@@ -10,6 +10,8 @@ pub enum Dialect {
     Default,
     /// Everything follows Flink.
     Flink,
+    /// Everything follows PostgreSQL. Name resolution translates it to the default dialect.
+    Postgres,
 }
 
 impl Dialect {
@@ -19,13 +21,16 @@ impl Dialect {
         match self {
             Self::Default => "default",
             Self::Flink => "flink",
+            Self::Postgres => "postgres",
         }
     }
 
     /// Finds a dialect by its name, in any case.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Default, Self::Flink].into_iter().find(|it| it.name().eq_ignore_ascii_case(name))
+        [Self::Default, Self::Flink, Self::Postgres]
+            .into_iter()
+            .find(|it| it.name().eq_ignore_ascii_case(name))
     }
 }
 

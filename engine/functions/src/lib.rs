@@ -4,6 +4,7 @@
 //! - `scalar`, `aggregate` and `window`: functions that Rainstorm implements, by kind.
 //! - `internal`: functions that the planner inserts and users do not call.
 //! - `time_zone`: internal functions that convert between instants and local time.
+//! - `postgres`: what PostgreSQL's functions, operators and casts are translated to.
 //! - `overrides`: corrections of DataFusion's functions.
 //! - `variant`: which function a name means in a dialect or a version of SQL semantics.
 //! - `udf` and `derived`: building blocks for scalar functions.
@@ -18,6 +19,8 @@ mod internal;
 mod nested;
 pub(crate) mod overrides;
 mod pattern_cache;
+#[doc(hidden)]
+pub mod postgres;
 mod registry;
 mod scalar;
 #[cfg(test)]
@@ -156,6 +159,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(rounding::functions());
     functions.extend(scalar::math::functions());
     functions.extend(arithmetic::functions());
+    functions.extend(postgres::functions());
     functions.extend([checked_concat(), staged::function()]);
     functions
 }

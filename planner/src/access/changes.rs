@@ -89,9 +89,12 @@ pub(super) fn stored(
             let is_same = |it: &TableOption| {
                 it.defaulted_column().is_none_or(|column| defaults.get(column) == Some(&it.value))
             };
+            let check = |it: &TableOption| Some((it.check_name(&table.name)?, it.value.clone()));
+            let checks = create.options.iter().filter_map(check);
             options.eq([("connector", &table.connector)].into_iter().chain(own))
                 && create.columns.len() == table.columns.len()
                 && create.options.iter().all(is_same)
+                && checks.eq(table.checks())
                 && create.like.is_none()
                 && check_columns(&create.columns, create.watermark.as_ref()).is_ok()
         }

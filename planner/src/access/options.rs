@@ -45,7 +45,7 @@ const PLAIN_PROPERTIES: [&str; 22] = [
 /// The beginnings of the options that say how a table is read, and not where from or as whom.
 const HINTS: [&str; 3] = ["scan.", "source.", "sink.parallelism"];
 /// The beginnings of the settings that name no place and no credentials.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 13] = [
     "execution.buffer-timeout",
     "execution.checkpointing.interval",
     "execution.checkpointing.tolerable-",
@@ -53,10 +53,12 @@ const SETTINGS: [&str; 11] = [
     "jobmanager.scheduler",
     "parallelism.",
     "pipeline.",
+    "read.",
     "restart-strategy.",
     "state.memory-budget",
     "statement-timeout",
     "table.",
+    "transaction",
 ];
 
 /// Checks an option of a table's definition.

@@ -21,7 +21,10 @@ impl Rights<'_> {
     /// Checks a statement, and the state of the session that it would use.
     pub(crate) fn check(self, statement: &Statement) -> Checked {
         // These let a demoted user remove what it may no longer use.
-        if !matches!(statement, Statement::Reset(_) | Statement::Drop(_)) {
+        if !matches!(
+            statement,
+            Statement::Reset(_) | Statement::Drop(_) | Statement::Transaction(_)
+        ) {
             self.check_session().map_err(|error| {
                 let help = "the session has it from before: RESET it, DROP it, or connect again";
                 SqlError { line: 0, column: 0, ..error }.with_help(help)
@@ -59,6 +62,7 @@ impl Rights<'_> {
             Statement::Reset(_)
             | Statement::ShowCreate(_)
             | Statement::Use
+            | Statement::Transaction(_)
             | Statement::AnalyzeJob(_) => Ok(()),
             Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => {
                 self.check_writer()?;
@@ -127,7 +131,8 @@ impl Rights<'_> {
     }
 
     fn check_write(self, write: &Write) -> Checked {
-        let Write { verb, with, table, alias: _, assignments, from, filter, returning } = write;
+        let Write { verb, with, table, alias: _, assignments, from, filter, returning, locked } =
+            write;
         self.check_owns(table)?;
         if let Verb::Insert(insert, _) = verb {
             self.check_insert(insert)?;
@@ -136,6 +141,7 @@ impl Rights<'_> {
         check_tables(assignments)?;
         check_tables(from)?;
         check_tables(filter)?;
+        check_tables(locked)?;
         check_tables(returning)
     }
 
@@ -162,6 +168,7 @@ impl Rights<'_> {
             },
             TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
             TableCommand::Write(write) => self.check_write(write),
+            TableCommand::Comment { relation, .. } => self.check_owns(relation),
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }
     }

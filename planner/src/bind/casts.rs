@@ -17,21 +17,32 @@ use crate::visit::{change_expressions, visit, visit_expressions};
 
 /// Marks the casts that are the only difference between two columns of a query.
 pub(super) fn disambiguate_casts(query: &mut Query, functions: &Registry) {
+    // Marking an inner cast changes the text of the cast around it, which then needs another pass.
+    let mut marked = BTreeSet::new();
+    while mark_casts(query, functions, &mut marked) {}
+}
+
+/// Marks such casts unless they are `marked`, and returns whether there were any.
+fn mark_casts(query: &mut Query, functions: &Registry, marked: &mut BTreeSet<String>) -> bool {
     let mut named = Named { functions, by_name: BTreeMap::new() };
     let _ = visit(query, &mut named);
     let alike = named.by_name.into_values().filter(|exprs| exprs.len() > 1);
-    let casts: BTreeSet<String> = alike.flat_map(BTreeMap::into_values).flatten().collect();
-    if casts.is_empty() {
-        return;
-    }
+    let casts: BTreeSet<String> = alike
+        .flat_map(BTreeMap::into_values)
+        .flatten()
+        .filter(|cast| !marked.contains(cast))
+        .collect();
+    let count = marked.len();
     change_expressions(query, |expr| {
         let text = if is_nameless(expr) { expr.to_string() } else { return };
         if casts.contains(&text) {
+            marked.insert(text.clone());
             let cast = std::mem::replace(expr, Expr::value(Value::Null));
             let (span, written) = (cast.span(), Expr::value(Value::SingleQuotedString(text)));
             *expr = call(AS_WRITTEN, vec![cast, written], span);
         }
     });
+    marked.len() > count
 }
 
 /// Returns whether a column's name omits some of this part of its expression.

@@ -14,6 +14,7 @@ mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
+mod inherited_order;
 mod managed;
 mod materialized;
 mod metadata;
@@ -38,8 +39,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
-use datafusion::common::{Column, DFSchema, TableReference, not_impl_err, plan_err};
+use datafusion::common::{Column, DFSchema, TableReference, plan_err};
 use datafusion::config::ConfigOptions;
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{
@@ -58,6 +61,7 @@ use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 pub(crate) use self::changelog::{counts_copies, normalizes};
 pub(crate) use self::dates::{corrected_call, name_of};
 use self::hinted::{CurrentHint, HintedTablePlanner};
+pub(crate) use self::inherited_order::RowOrder;
 pub(crate) use self::managed::Scans;
 pub(crate) use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
@@ -83,7 +87,7 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    bind_scanning(context, query, Scans::Rows, false)
+    bind_scanning(context, query, Scans::Rows, RowOrder::Ignored, false)
 }
 
 /// Like [`bind_query`], for a query that runs. With `follows`, it reads `rainstorm.logs` as an
@@ -95,10 +99,16 @@ pub(crate) fn bind_scanning(
     context: QueryContext<'_>,
     query: &Query,
     scans: Scans,
+    order: RowOrder,
     follows: bool,
 ) -> Result<LogicalPlan> {
-    let binder = Binder { follows, scans, ..Binder::new(context) };
-    finish(context, binder.with_versions(|binder| binder.query(query))?)
+    let mut binder = Binder { follows, scans, ..Binder::new(context) };
+    binder.options.sql_parser.enable_subquery_sort_elimination = !context.is_postgres();
+    let mut plan = binder.with_versions(|binder| binder.query(query))?;
+    if context.is_postgres() {
+        plan = inherited_order::inherit_order(plan, order)?;
+    }
+    finish(context, plan)
 }
 
 /// Applies the rules that need the whole plan of a query, with its views inlined.
@@ -313,8 +323,9 @@ impl<'a> Binder<'a> {
     }
 
     fn view_plan(&self, view: &ViewDefinition) -> Result<LogicalPlan> {
-        let semantics = view.pin().within(self.context.semantics());
-        if semantics != self.context.semantics() {
+        let outer = self.context.session.settings.semantics();
+        let semantics = view.pin().within(outer);
+        if semantics != outer {
             return self.pinned_plan(semantics, |binder| binder.view_plan(view));
         }
         let in_view = |cause| fail(ViewError { view: view.name.clone(), cause });
@@ -378,8 +389,8 @@ impl ContextProvider for Binder<'_> {
         }
     }
 
-    fn create_cte_work_table(&self, _: &str, _: SchemaRef) -> Result<Arc<dyn TableSource>> {
-        not_impl_err!("WITH RECURSIVE is not supported")
+    fn create_cte_work_table(&self, name: &str, schema: SchemaRef) -> Result<Arc<dyn TableSource>> {
+        Ok(provider_as_source(Arc::new(CteWorkTable::new(name, schema))))
     }
 
     fn get_expr_planners(&self) -> &[Arc<dyn ExprPlanner>] {

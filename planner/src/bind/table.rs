@@ -8,6 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
 use rainstorm_core::semantics::Semantics;
 
+use super::metadata::checking_function;
 use super::relation::PlannedRelation;
 use super::{Binder, changelog, physical};
 use crate::catalog::{CatalogTable, ColumnKind, TableDefinition};
@@ -43,8 +44,9 @@ impl Binder<'_> {
         let lines = read.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
-        let shortened =
-            table.physical_columns().any(|column| coarser_unit(&column.declared).is_some());
+        let shortened = table.physical_columns().any(|column| {
+            coarser_unit(&column.declared).is_some() || checking_function(table, column).is_some()
+        });
         let has_changes = table.emits_changes();
         if !computed && !shortened && !has_changes && table.watermark.is_none() && lines.is_none() {
             return Ok(source);
@@ -58,7 +60,7 @@ impl Binder<'_> {
         }
         if shortened || table.columns.iter().any(|column| column.metadata_key().is_some()) {
             let given = table.columns.iter().filter(|column| !column.is_computed());
-            let columns = given.map(|column| self.declared(column, scan.schema()));
+            let columns = given.map(|column| self.declared(table, column, scan.schema()));
             let columns = columns.collect::<Result<Vec<_>>>()?;
             scan = scan.project(columns)?;
         }

@@ -8,6 +8,7 @@ use datafusion::common::{Column, DFSchema, UnnestOptions, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::functions::core::expr_fn::get_field;
+use datafusion::logical_expr::cast;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
@@ -29,6 +30,8 @@ pub(super) struct UnnestPlanner {
     /// Converts a map to an array of rows.
     entries: Option<Arc<ScalarUDF>>,
     is_flink: bool,
+    /// Whether WITH ORDINALITY is a BIGINT.
+    counts_in_bigint: bool,
 }
 
 impl UnnestPlanner {
@@ -37,6 +40,7 @@ impl UnnestPlanner {
             numbering: context.functions.udf(WITH_ORDINALITY).ok(),
             entries: context.functions.udf("map_entries").ok(),
             is_flink: context.semantics().is_flink(),
+            counts_in_bigint: context.is_postgres(),
         }
     }
 
@@ -110,6 +114,8 @@ impl RelationPlanner for UnnestPlanner {
                 alias.columns.push(column(ORDINALITY));
             }
         }
+        let place = place
+            .map(|place| if self.counts_in_bigint { cast(place, DataType::Int64) } else { place });
         let columns: Vec<Expr> = match fields {
             Some(fields) => fields.iter().map(|name| get_field(element.clone(), name)).collect(),
             None => vec![element],

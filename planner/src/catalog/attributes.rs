@@ -1,4 +1,4 @@
-//! The attributes of a managed table: its enforced key, its defaults, its indexes, and whether its
+//! The attributes of a managed table: its constraints, its defaults, its indexes, and whether its
 //! rows change.
 //!
 //! [`TableDefinition`] is released and cannot get a field, so they are encoded among its options.
@@ -9,12 +9,15 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::TableDefinition;
+use super::{Column, TableDefinition};
+use crate::statement::Identity;
 
 const PREFIX: &str = "attribute ";
 const ENFORCED_KEY: &str = "attribute enforced key";
 const MUTABLE: &str = "attribute mutable";
 const DEFAULTS: &str = "attribute defaults";
+const IDENTITIES: &str = "attribute identities";
+const CHECKS: &str = "attribute checks";
 const INDEXES: &str = "attribute indexes";
 /// Belongs to a materialized view.
 pub(super) const NEXT_LAYOUT: &str = "attribute next layout";
@@ -39,9 +42,9 @@ pub(crate) fn is_attribute(key: &str) -> bool {
     key.starts_with(PREFIX)
 }
 
-/// Returns whether an option holds the enforcement of the key, or the defaults.
+/// Returns whether an option holds constraints or defaults.
 pub(crate) fn is_constraint(key: &str) -> bool {
-    [ENFORCED_KEY, DEFAULTS].contains(&key)
+    [ENFORCED_KEY, DEFAULTS, IDENTITIES, CHECKS].contains(&key)
 }
 
 impl TableDefinition {
@@ -88,6 +91,31 @@ impl TableDefinition {
         self.set_attribute(DEFAULTS, Some(&defaults).filter(|all| !all.is_empty()));
     }
 
+    /// Returns its identity columns, by their exact names.
+    pub(crate) fn identities(&self) -> BTreeMap<String, Identity> {
+        self.attribute(IDENTITIES).unwrap_or_default()
+    }
+
+    pub(crate) fn set_identities(&mut self, identities: &BTreeMap<String, Identity>) {
+        self.set_attribute(IDENTITIES, Some(identities).filter(|all| !all.is_empty()));
+    }
+
+    /// Returns the SQL of each CHECK, by its name.
+    pub(crate) fn checks(&self) -> BTreeMap<String, String> {
+        self.attribute(CHECKS).unwrap_or_default()
+    }
+
+    pub(crate) fn set_checks(&mut self, checks: &BTreeMap<String, String>) {
+        self.set_attribute(CHECKS, Some(checks).filter(|all| !all.is_empty()));
+    }
+
+    /// Names a feature because of which the leader must see each new row, so that no job can write it.
+    pub(crate) fn enforced_feature(&self) -> Option<&'static str> {
+        let others = [(CHECKS, "a CHECK constraint"), (IDENTITIES, "an identity column")];
+        let other = others.into_iter().find(|(key, _)| self.options.contains_key(*key));
+        self.has_enforced_key().then_some("an enforced PRIMARY KEY").or(other.map(|it| it.1))
+    }
+
     /// Returns its indexes, oldest first.
     #[doc(hidden)]
     #[must_use]
@@ -115,7 +143,7 @@ impl TableDefinition {
         options
     }
 
-    /// Returns the options of its CREATE TABLE, in which the key and the defaults have their own syntax.
+    /// Returns the options of its CREATE TABLE, in which constraints and defaults have their own syntax.
     pub(crate) fn printed_options(&self) -> impl Iterator<Item = (&String, &String)> {
         self.options.iter().filter(|(key, _)| !is_constraint(key))
     }
@@ -127,14 +155,17 @@ impl TableDefinition {
         if self.materialization().is_some_and(|record| record.freshness_ms < FRESHNESS_MIN_MS_0_2) {
             return Some("a FRESHNESS below 0.1 seconds");
         }
+        if self.columns.iter().any(Column::is_logical) {
+            return Some("a column of type UUID, JSON or JSONB");
+        }
         let names = [
-            (ENFORCED_KEY, "an enforced PRIMARY KEY"),
             (DEFAULTS, "DEFAULT"),
             (INDEXES, "CREATE INDEX"),
             (MUTABLE, "UPDATE or DELETE"),
             (NEXT_LAYOUT, "UPDATE or DELETE"),
         ];
-        names.into_iter().find_map(|(key, name)| self.options.contains_key(key).then_some(name))
+        let has = |(key, name): (&str, _)| self.options.contains_key(key).then_some(name);
+        self.enforced_feature().or_else(|| names.into_iter().find_map(has))
     }
 
     pub(super) fn attribute<T: DeserializeOwned>(&self, key: &str) -> Option<T> {

@@ -316,6 +316,12 @@ impl Column {
         matches!(self.kind, ColumnKind::Computed(_))
     }
 
+    /// Returns whether it is declared as UUID, JSON or JSONB, or as an array of those.
+    pub(crate) fn is_logical(&self) -> bool {
+        let element = self.declared.trim_start_matches("ARRAY<").trim_end_matches('>');
+        crate::types::input_function(element).is_some()
+    }
+
     pub(crate) fn field(&self) -> Field {
         Field::new(&self.name, self.data_type.clone(), self.nullable)
     }

@@ -12,6 +12,7 @@ pub(crate) mod literals;
 pub(crate) mod map_keys;
 pub(crate) mod quotients;
 pub(crate) mod range_frames;
+pub(crate) mod recursion;
 pub(crate) mod related_arguments;
 pub(crate) mod row_casts;
 pub(crate) mod set_operations;

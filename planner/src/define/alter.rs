@@ -38,11 +38,11 @@ impl Definer<'_> {
             _ => self.redefined(session, table, alteration, span)?,
         });
         check_reads_log(&altered, table, span)?;
-        if (altered.has_enforced_key(), altered.defaults())
-            != (table.has_enforced_key(), table.defaults())
+        if (altered.enforced_feature(), altered.defaults())
+            != (table.enforced_feature(), table.defaults())
         {
             let message =
-                format!("table '{}' would lose its enforced key or its defaults", table.name);
+                format!("table '{}' would lose its constraints or its defaults", table.name);
             return Err(invalid(span, message).with_help("they need the files that it has").into());
         }
         let mut after = session.clone();

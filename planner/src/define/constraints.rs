@@ -1,14 +1,16 @@
-//! Gives a table its enforced key and its defaults. Only a table without a connector can have them.
+//! Gives a table its constraints and its defaults. Only a table without a connector can have them.
+
+use std::collections::BTreeMap;
 
 use arrow::datatypes::Schema;
 use sqlparser::ast::Expr;
 
 use super::Definer;
 use crate::catalog::TableDefinition;
-use crate::error::{SqlError, SqlErrors, unsupported};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
-use crate::query::{check_default, is_writable};
-use crate::resolve::{parse_default, resolve_expression};
+use crate::query::{bind_check, check_default, is_writable};
+use crate::resolve::{resolve_check, resolve_default};
 use crate::session::QueryContext;
 use crate::statement::{CreateTable, TableOption};
 
@@ -47,12 +49,37 @@ impl Definer<'_> {
                 let help = format!("{NO_CONNECTOR} has defaults, for its physical columns");
                 return Err(unsupported(option.key_span, message).with_help(help).into());
             }
-            let sql = self.default_sql(context, table, column, option).map_err(|errors| {
-                let place = |error| SqlError { line: 0, ..error }.or_at(option.value_span);
-                SqlErrors(errors.0.into_iter().map(place).collect())
-            })?;
-            table.set_default(column, Some(sql));
+            let sql = self.default_sql(context, table, column, option);
+            table.set_default(column, Some(sql.map_err(|errors| placed(errors, option))?));
         }
+        set_identities(table, create)?;
+        self.set_checks(context, table, create)
+    }
+
+    fn set_checks(
+        &self,
+        context: QueryContext<'_>,
+        table: &mut TableDefinition,
+        create: &CreateTable,
+    ) -> Result<(), SqlErrors> {
+        let mut checks = if is_writable(table) { table.checks() } else { BTreeMap::new() };
+        for option in &create.options {
+            let Some(wanted) = option.check_name(&table.name) else { continue };
+            if !is_writable(table) {
+                let error = unsupported(option.key_span, "CHECK is not supported on this table");
+                return Err(error.with_help(format!("{NO_CONNECTOR} checks its rows")).into());
+            }
+            let mut sql = option.value.clone();
+            if self.checked {
+                let resolved = resolve_check(context, table, &sql);
+                sql = expression_sql(&resolved.map_err(|errors| placed(errors, option))?);
+                bind_check(context, table, &sql).map_err(|errors| placed(errors, option))?;
+            }
+            let numbered = (1..=checks.len()).map(|number| format!("{wanted}{number}"));
+            let mut names = std::iter::once(wanted.clone()).chain(numbered);
+            checks.extend(names.find(|name| !checks.contains_key(name)).map(|name| (name, sql)));
+        }
+        table.set_checks(&checks);
         Ok(())
     }
 
@@ -67,7 +94,7 @@ impl Definer<'_> {
         if !self.checked {
             return Ok(written.value.clone());
         }
-        let expr = resolve_expression(context, &parse_default(&written.value)?, &Schema::empty())?;
+        let expr = resolve_default(context, table, column, &written.value)?;
         expression_type(context, &expr, &Schema::empty())?;
         check_default(context, table, column, &expr)?;
         // The definition must parse again, whatever operator a rewrite has put at the top.
@@ -82,4 +109,31 @@ impl Definer<'_> {
         let sql = expression_sql(&expr);
         Ok(if is_operand || sql == written.value { sql } else { format!("({sql})") })
     }
+}
+
+fn set_identities(table: &mut TableDefinition, create: &CreateTable) -> Result<(), SqlError> {
+    let mut identities = if is_writable(table) { table.identities() } else { BTreeMap::new() };
+    for option in &create.options {
+        let Some((name, identity)) = option.identity_column() else { continue };
+        let column = table.physical_columns().find(|it| it.name == name);
+        if !is_writable(table) {
+            let error = unsupported(option.key_span, "an identity is not supported on this table");
+            return Err(error.with_help(format!("{NO_CONNECTOR} numbers its rows")));
+        }
+        if !column.is_some_and(|it| it.data_type.is_integer())
+            || table.defaults().contains_key(name)
+        {
+            let message = format!("identity column '{name}' must be an integer without a DEFAULT");
+            return Err(SqlError::at(SqlErrorCode::InvalidStatement, option.key_span, message));
+        }
+        identities.insert(name.to_owned(), identity);
+    }
+    table.set_identities(&identities);
+    Ok(())
+}
+
+/// Moves errors in the SQL of a constraint, which is parsed by itself, to that constraint.
+fn placed(errors: SqlErrors, constraint: &TableOption) -> SqlErrors {
+    let place = |error| SqlError { line: 0, ..error }.or_at(constraint.value_span);
+    SqlErrors(errors.0.into_iter().map(place).collect())
 }

@@ -8,7 +8,8 @@ use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use crate::catalog::{
-    Catalog, Change, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
+    Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
+    ViewDefinition,
 };
 use crate::error::{SqlError, SqlErrorCode};
 use crate::query;
@@ -97,16 +98,20 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
     Ok(())
 }
 
-/// Returns whether two definitions are of one view, or differ at most in attributes and in options
+/// Returns whether two definitions are of one view, or differ at most in comments, in attributes and in options
 /// that no reader uses.
 fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
+    if let (Some(Relation::View(before)), Some(Relation::View(after))) = (before, after) {
+        return **before == ViewDefinition { comment: before.comment.clone(), ..(**after).clone() };
+    }
     let (Some(Relation::Table(before)), Some(Relation::Table(after))) = (before, after) else {
         return before == after;
     };
     let for_readers = |table: &TableDefinition| {
         let (mut options, connector) = (table.plain_options(), table.implementation());
         options.retain(|key, _| !connector.is_some_and(|it| it.is_for_writers(key)));
-        TableDefinition { options, ..table.clone() }
+        let columns = table.columns.iter().map(|it| Column { comment: None, ..it.clone() });
+        TableDefinition { options, columns: columns.collect(), comment: None, ..table.clone() }
     };
     before.view_id().is_some_and(|id| after.view_id() == Some(id))
         || for_readers(before) == for_readers(after)

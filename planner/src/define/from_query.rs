@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
+use rainstorm_core::postgres::label::{Label, LabelledType};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -132,9 +133,11 @@ pub(super) fn column_for(
     nullable: bool,
     span: Span,
 ) -> Result<ColumnClause, SqlError> {
-    let declared = match field.data_type() {
-        DataType::UInt64 => "BIGINT".to_owned(),
-        other => type_sql(other),
+    let declared = match (field.data_type(), Label::of(field).element) {
+        (DataType::UInt64, _) => "BIGINT".to_owned(),
+        (DataType::Decimal128(..), Some(LabelledType::Numeric)) => "DECIMAL(38, 18)".to_owned(),
+        (other, None | Some(LabelledType::Numeric | LabelledType::Varchar)) => type_sql(other),
+        (other, Some(element)) => type_sql(other).replace("STRING", element.name()),
     };
     let Some(data_type) = type_from_text(&declared).filter(|it| *it != DataType::Null) else {
         let message =

@@ -8,7 +8,7 @@ use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
 use crate::parse::pin::Pin;
-use crate::resolve::resolve_expression;
+use crate::resolve::resolve_returned;
 use crate::session::QueryContext;
 use crate::statement::CreateFunction;
 use crate::types::type_sql;
@@ -34,7 +34,7 @@ pub(super) fn define_function(
         fields.push(Field::new(&name.value, data_type.clone(), true));
     }
     let schema = Schema::new(fields);
-    let body = resolve_expression(context, body, &schema)?;
+    let body = resolve_returned(context, body, &schema, &create.return_type)?;
     let result = expression_type(context, &body, &schema)?;
     if !fits(result.data_type(), &create.return_type) {
         let message = format!(

@@ -96,6 +96,7 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
     });
     if excludes(LikeFeature::Constraints) {
         table.primary_key.clear();
+        table.set_checks(&std::collections::BTreeMap::new());
     }
     if excludes(LikeFeature::Partitions) {
         table.partitioned_by.clear();

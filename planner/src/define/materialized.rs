@@ -15,11 +15,12 @@ use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
+use crate::bind::RowOrder;
 use crate::catalog::{Catalog, Layout, Materialization, MaterializedView, ROW_ID, Relation};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::inspect::describe;
-use crate::parse::parse_script;
-use crate::resolve::resolve_query;
+use crate::parse::parse_script_in;
+use crate::resolve::{resolve_query, resolve_result};
 use crate::script::Step;
 use crate::session::Session;
 use crate::settings::{Settings, TimelineUse};
@@ -63,7 +64,8 @@ impl Definer<'_> {
         }
         let recording = session.recording();
         let context = self.context(&recording);
-        let schema = query::query_schema(context, &resolve_query(context, &query)?)?;
+        let (resolved, labels) = resolve_result(context, &query)?;
+        let schema = query::labelled(&*query::query_schema(context, &resolved)?, &labels);
         record.followed = followed(&recording.catalog.inherited_in_use(), &session.settings)?;
 
         let mut definitions = session.recording().catalog.inherited().catalog().cloned();
@@ -92,7 +94,11 @@ impl Definer<'_> {
         view: &MaterializedView,
     ) -> Result<Layout, SqlErrors> {
         let MaterializedView { table, query: text, record } = view;
-        let Some(Statement::Query(query)) = parse_script(text)?.pop().map(|it| it.statement) else {
+        let settings = Settings::of_view(&record.settings, session.settings.timeline());
+        let session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
+        let Some(Statement::Query(query)) =
+            parse_script_in(text, session.settings.is_postgres())?.pop().map(|it| it.statement)
+        else {
             let message = "the text of a view is not a query";
             return Err(SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into());
         };
@@ -104,14 +110,14 @@ impl Definer<'_> {
             query_sql: text.clone(),
             comment: None,
         };
-        let settings = Settings::of_view(&record.settings, session.settings.timeline());
-        let session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
         Ok(self.define_materialized(&session, &create, Some(record.freshness()))?.layout())
     }
 
     fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {
         let context = self.context(session);
-        let Step::Job(job) = query::plan_select(context, &resolve_query(context, query)?)? else {
+        let Step::Job(job) =
+            query::plan_select(context, &resolve_query(context, query)?, RowOrder::Ignored)?
+        else {
             return Ok(Key::None);
         };
         let output = job.query.filter(|it| !job.bounded && it.changelog == ChangelogMode::Retract);

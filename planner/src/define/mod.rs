@@ -1,6 +1,7 @@
 //! Applies CREATE, ALTER and DROP to a session's catalogs.
 
 mod alter;
+mod comment;
 mod constraints;
 mod dependents;
 mod file;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::{Ident, Query};
 
+pub(crate) use self::comment::set_comment;
 pub(crate) use self::dependents::{Dependency, check_views_intact};
 pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;

@@ -120,7 +120,7 @@ impl Definer<'_> {
 
 fn set_dialect(context: QueryContext<'_>, table: &mut TableDefinition) {
     match context.semantics().dialect {
-        Dialect::Default => table.options.remove(DIALECT),
+        Dialect::Default | Dialect::Postgres => table.options.remove(DIALECT),
         Dialect::Flink => {
             table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned())
         }

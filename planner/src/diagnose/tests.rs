@@ -98,7 +98,6 @@ fn constants_that_cannot_be_computed_are_found_before_anything_runs() {
 fn constants_of_functions_are_looked_at_where_they_stand() {
     insta::assert_snapshot!(all(&[
         "SELECT id, TO_CHAR(ts, 'YYYY-MM-DDTHH') FROM l",
-        "SELECT id, TO_CHAR(v, '999') FROM l",
         "SELECT id, TO_TIMESTAMP(v = 1) FROM l",
         "SELECT id, TO_DATE(20240101) FROM p",
         "SELECT id, k = ANY(a) FROM p",
@@ -166,7 +165,7 @@ fn what_is_not_supported_is_named_in_sqls_words() {
         "SELECT l.id FROM l LEFT JOIN r ON RANDOM() < 0.5 OR EXISTS (SELECT 1 FROM p WHERE p.id = l.id + r.id)",
         "SELECT id, u FROM p LEFT JOIN UNNEST(a) AS t(u) ON u > 1",
         "SELECT ar[2].p FROM l",
-        "SELECT * FROM generate_series(1, 3)",
+        "SELECT * FROM series(1, 3)",
         "SELECT UNNEST(ROW(k, v)) FROM l",
         "SELECT k, LAST_VALUE(c) FROM (SELECT k, CAST(count(*) AS STRING) AS c FROM l
          GROUP BY k) GROUP BY k",
@@ -261,7 +260,7 @@ const REFUSED: &[&str] = &[
     "SELECT upper(k, v) FROM p",
     "SELECT sum(NULL) FROM p",
     "SELECT TUMBLE(ts, INTERVAL '1' MINUTE) FROM p",
-    "SELECT * FROM generate_series(1, 3)",
+    "SELECT * FROM series(1, 3)",
     "SELECT sum(count(*)) FROM p",
     "SELECT sum(ROW_NUMBER() OVER (ORDER BY id)) FROM p",
     "SELECT LAG(ROW_NUMBER() OVER (ORDER BY id)) OVER (ORDER BY id) FROM p",
@@ -300,7 +299,7 @@ const REFUSED: &[&str] = &[
     "SELECT id || 5 FROM p",
     "SELECT id ~ 5 FROM p",
     "SELECT id BETWEEN ts AND 3 FROM p",
-    "SELECT k::jsonb FROM p",
+    "SELECT k::tsvector FROM p",
     "SELECT -k FROM p",
     "SELECT +k FROM p",
     "SELECT NOT v FROM p",
@@ -367,7 +366,7 @@ fn what_is_known_of_types_is_checked_before_anything_runs() {
         "CREATE TABLE n (a DECIMAL(5, 7)) WITH ('connector' = 'blackhole')",
         "SELECT CAST(v AS DECIMAL(10, 40)) FROM p",
         "SELECT CAST(v AS DECIMAL(10, -2)) FROM p",
-        "SELECT id << 2 FROM p",
+        "SELECT id <-> 2 FROM p",
         "SELECT 1, (SELECT 1, 2) FROM p",
     ]));
 }

@@ -27,10 +27,41 @@ impl StatementParser<'_> {
         Ok(Statement::Table(Box::new(TableCommand::Alter(table, alteration))))
     }
 
+    /// Parses what follows COMMENT.
+    pub(super) fn parse_comment_on(&mut self) -> Result<Statement, SqlError> {
+        self.expect("ON")?;
+        let is_column = self.accept("COLUMN");
+        self.accept("MATERIALIZED");
+        if !is_column && !self.accept("TABLE") && !self.accept("VIEW") {
+            return self.unsupported_or_expected("TABLE, VIEW or COLUMN");
+        }
+        let mut names = vec![self.parser.parse_identifier()?];
+        while self.parser.consume_token(&Token::Period) {
+            names.push(self.parser.parse_identifier()?);
+        }
+        let column = is_column.then(|| names.pop()).flatten();
+        let Some(relation) = names.pop().filter(|_| names.iter().all(|it| it.value == "public"))
+        else {
+            return Ok(self
+                .parser
+                .expected("the name of a table or view", self.parser.peek_token())?);
+        };
+        self.expect("IS")?;
+        let text =
+            (!self.accept("NULL")).then(|| self.parser.parse_literal_string()).transpose()?;
+        let text = text.filter(|text| !text.is_empty());
+        Ok(Statement::Table(Box::new(TableCommand::Comment { relation, column, text })))
+    }
+
     /// Parses what follows TRUNCATE.
     pub(super) fn parse_truncate(&mut self) -> Result<Statement, SqlError> {
         self.accept("TABLE");
         let table = self.parse_table_name()?;
+        if self.next_is("RESTART") {
+            return Err(
+                self.refusal("TRUNCATE … RESTART IDENTITY", "drop the table and create it again")
+            );
+        }
         if self.next_is("PARTITION") {
             return Err(self.refusal("TRUNCATE … PARTITION", "use ALTER TABLE … DROP PARTITION"));
         }
@@ -149,7 +180,7 @@ impl StatementParser<'_> {
             return Err(self.refusal(&format!("ALTER TABLE … ADD {name}"), help));
         }
         let key = self.refusal("ALTER TABLE … ADD PRIMARY KEY", REPLACE);
-        if self.next_is("PRIMARY") || self.next_is("CONSTRAINT") {
+        if self.next_is("PRIMARY") {
             return Err(key);
         }
         self.parse_element(elements)?;
@@ -164,7 +195,12 @@ impl StatementParser<'_> {
                 unsupported(default.key_span, "ALTER TABLE … ADD with DEFAULT is not supported");
             return Err(error.with_help("add the column without it, and fill it with UPDATE"));
         }
-        if elements.primary_key.is_empty() { Ok(()) } else { Err(key) }
+        if !elements.primary_key.is_empty() {
+            return Err(key);
+        }
+        let Some(constraint) = elements.constraints.first() else { return Ok(()) };
+        let message = "ALTER TABLE … ADD with CHECK or an identity is not supported";
+        Err(unsupported(constraint.key_span, message).with_help(REPLACE))
     }
 
     /// Returns the refusal of a feature that begins at the next token.

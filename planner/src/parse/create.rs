@@ -6,9 +6,8 @@ use sqlparser::tokenizer::{Span, Token};
 
 use super::StatementParser;
 use super::pin::Pin;
-use super::types::parse_type;
-use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{CreateFunction, CreateMode, CreateView, Statement};
+use crate::error::SqlError;
+use crate::statement::{CreateMode, CreateView, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_create(&mut self) -> Result<Statement, SqlError> {
@@ -70,36 +69,5 @@ impl StatementParser<'_> {
         }
         let query_sql = self.source.slice(Span::new(start, self.end)).to_owned();
         Ok(Statement::CreateView(CreateView { name, mode, columns, query, query_sql, comment }))
-    }
-
-    fn parse_create_function(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
-        let mode = self.parse_if_not_exists(mode);
-        let name = self.parse_name()?;
-        if self.next_is("AS") {
-            return Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                self.parser.peek_token_ref().span,
-                "functions written in another language are not supported",
-            )
-            .with_help("write CREATE FUNCTION f(x BIGINT) RETURNS BIGINT RETURN x + 1"));
-        }
-        self.parser.expect_token(&Token::LParen)?;
-        let args = if self.parser.peek_token_ref().token == Token::RParen {
-            Vec::new()
-        } else {
-            self.parser.parse_comma_separated(|parser| {
-                Ok((parser.parse_identifier()?, parse_type(parser)?))
-            })?
-        };
-        self.parser.expect_token(&Token::RParen)?;
-        self.expect("RETURNS")?;
-        let return_type = parse_type(&mut self.parser)?;
-        if self.accept("LANGUAGE") {
-            self.expect("SQL")?;
-        }
-        self.expect("RETURN")?;
-        let body = self.parser.parse_expr()?;
-        let function = CreateFunction { name, mode, args, return_type, body };
-        Ok(Statement::CreateFunction(function))
     }
 }

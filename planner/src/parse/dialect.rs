@@ -2,14 +2,14 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{CastKind, Expr};
+use sqlparser::ast::{CastKind, DataType, Expr};
 use sqlparser::dialect::{Dialect, GenericDialect};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::tree::{call, custom_type};
-use super::{comparison, failures, interval, json, table_argument, types};
+use super::{comparison, failures, interval, json, operators, table_argument, types};
 
 /// The dialect of queries and expressions. Other statements have their own parsers in
 /// [`crate::parse`].
@@ -82,7 +82,10 @@ impl Dialect for RainstormDialect {
 
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
         let partition = table_argument::partitions_subquery(parser).then_some(u8::MAX);
-        partition.or_else(|| json::precedence(parser)).map(Ok)
+        partition
+            .or_else(|| json::precedence(parser))
+            .or_else(|| operators::precedence(parser))
+            .map(Ok)
     }
 
     /// sqlparser would parse everything after `IS DISTINCT FROM` as its operand, even AND and OR.
@@ -107,7 +110,21 @@ impl Dialect for RainstormDialect {
                 other.map(|other| Expr::IsNotDistinctFrom(Box::new(expr.clone()), Box::new(other))),
             );
         }
-        comparison::parse_between(parser, expr).or_else(|| json::parse_infix(parser, expr))
+        comparison::parse_between(parser, expr)
+            .or_else(|| json::parse_infix(parser, expr))
+            .or_else(|| operators::parse_infix(parser, expr, precedence))
+    }
+
+    fn allow_extract_single_quotes(&self) -> bool {
+        true
+    }
+
+    fn supports_array_typedef_with_brackets(&self) -> bool {
+        true
+    }
+
+    fn supports_bitwise_shift_operators(&self) -> bool {
+        true
     }
 
     fn supports_select_expr_star(&self) -> bool {
@@ -174,6 +191,13 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     parser.expect_token(&Token::LParen)?;
     let expr = Box::new(parser.parse_expr()?);
     parser.expect_keyword_is(Keyword::AS)?;
+    if parser.peek_nth_token_ref(1).token == Token::RParen
+        && parser.parse_keyword(Keyword::INTERVAL)
+    {
+        parser.advance_token();
+        let data_type = DataType::Interval { fields: None, precision: None };
+        return Ok(Expr::Cast { kind, expr, data_type, array: false, format: None });
+    }
     let precision = parser.peek_nth_token(2).token;
     let has_precision = parser.peek_nth_token(1).token == Token::LParen;
     let data_type = custom_type(match (types::parse_declared(parser)?.1, precision) {

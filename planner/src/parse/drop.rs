@@ -1,6 +1,7 @@
 //! Parsing of DROP TABLE, VIEW and FUNCTION.
 
 use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
@@ -13,6 +14,10 @@ impl StatementParser<'_> {
         let kind = self.parse_object_kind()?;
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
         let name = self.parse_name()?;
+        // Functions are not overloaded, so the parameters select nothing.
+        if kind == ObjectKind::Function && self.parser.peek_token_ref().token == Token::LParen {
+            self.parse_parameters()?;
+        }
         let drop = Drop { kind, name, if_exists, temporary };
         // PURGE may stand before or after CASCADE.
         let is_table = kind == ObjectKind::Table;

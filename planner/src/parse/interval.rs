@@ -12,7 +12,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
-use super::SUGGESTION;
+use super::error::SUGGESTION;
 use super::tree::{self, call, cast, named_type};
 use crate::error::suggest;
 use crate::interval::interval_ms;
@@ -35,7 +35,7 @@ pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
         return parser.expected("an interval", value);
     };
     if !parser.next_token_is_temporal_unit() {
-        let has_unit = text.contains(char::is_alphabetic);
+        let has_unit = text.contains(|it: char| it.is_alphabetic() || it == ':') || text == "0";
         return if has_unit {
             Ok(tree::interval(text, value.span, None))
         } else {

@@ -10,7 +10,9 @@ mod create;
 mod depth;
 mod dialect;
 mod drop;
+mod error;
 mod failures;
+mod function;
 mod hint;
 mod index;
 mod instant_literal;
@@ -18,6 +20,7 @@ pub(crate) mod interval;
 pub(crate) mod json;
 mod like;
 mod materialized;
+mod operators;
 mod paths;
 pub(crate) mod pattern;
 pub(crate) mod pin;
@@ -32,19 +35,22 @@ mod table;
 mod table_argument;
 mod template;
 mod tokens;
+mod transaction;
 pub(crate) mod tree;
 mod types;
 mod user;
 mod write;
 
+use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::settings::DIALECT;
 use crate::statement::{ParsedStatement, SecretCommand, Show, Statement};
 use crate::user::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
@@ -63,7 +69,18 @@ pub(crate) use write::write_verb;
 /// # Errors
 /// One error for each statement that has a syntax error.
 pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors> {
-    Ok(parse_annotated(text, |_| ())?.into_iter().map(|(statement, ())| statement).collect())
+    parse_script_in(text, false)
+}
+
+/// Parses a script that may be in PostgreSQL's dialect.
+///
+/// # Errors
+/// One error for each statement that has a syntax error.
+pub(crate) fn parse_script_in(
+    text: &str,
+    is_postgres: bool,
+) -> Result<Vec<ParsedStatement>, SqlErrors> {
+    Ok(parse_annotated(text, is_postgres, |_| ())?.into_iter().map(|(parsed, ())| parsed).collect())
 }
 
 /// Parses a script, and returns each statement with what `annotate` finds in its tokens.
@@ -72,15 +89,19 @@ pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors
 /// One error for each statement that has a syntax error.
 pub(crate) fn parse_annotated<T>(
     text: &str,
+    mut is_postgres: bool,
     annotate: fn(&[TokenWithSpan]) -> T,
 ) -> Result<Vec<(ParsedStatement, T)>, SqlErrors> {
     let source = Source::new(text);
     let mut errors = Vec::new();
     let mut statements = Vec::new();
-    for tokens in split(text)? {
+    for tokens in split(text)?.into_iter().flat_map(tokens::for_each_object) {
         let annotation = annotate(&tokens);
-        match parse_tokens(&source, tokens) {
-            Ok(statement) => statements.push((statement, annotation)),
+        match parse_tokens(&source, tokens, is_postgres) {
+            Ok(parsed) => {
+                is_postgres = selects_postgres(&parsed.statement).unwrap_or(is_postgres);
+                statements.push((parsed, annotation));
+            }
             Err(error) => errors.push(error),
         }
     }
@@ -94,12 +115,26 @@ pub(crate) fn parse_annotated<T>(
 /// If the text cannot be tokenized.
 pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let source = Source::new(text);
-    let statements = split(text)?.into_iter().map(|tokens| ParseAttempt {
-        sql: source.slice(span_of(&tokens)),
-        parsed: parse_tokens(&source, tokens.clone()),
-        tokens,
+    let mut is_postgres = false;
+    let statements = split(text)?.into_iter().flat_map(tokens::for_each_object).map(|tokens| {
+        let parsed = parse_tokens(&source, tokens.clone(), is_postgres);
+        let selected = parsed.as_ref().ok().and_then(|it| selects_postgres(&it.statement));
+        is_postgres = selected.unwrap_or(is_postgres);
+        ParseAttempt { sql: source.slice(span_of(&tokens)), parsed, tokens }
     });
     Ok(statements.collect())
+}
+
+/// Returns whether the later statements are in PostgreSQL's dialect, if a statement sets the dialect.
+fn selects_postgres(statement: &Statement) -> Option<bool> {
+    let is_dialect = |key: &Ident| key.value.eq_ignore_ascii_case(DIALECT);
+    match statement {
+        Statement::Set { key, value } if is_dialect(key) => {
+            Some(Dialect::named(value.trim()) == Some(Dialect::Postgres))
+        }
+        Statement::Reset(key) if key.as_ref().is_none_or(is_dialect) => Some(false),
+        _ => None,
+    }
 }
 
 /// The text and tokens of one statement, with the result of parsing it.
@@ -114,15 +149,23 @@ fn span_of(tokens: &[TokenWithSpan]) -> Span {
     Span::new(start, tokens.last().map_or_else(Span::empty, |token| token.span).end)
 }
 
-fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedStatement, SqlError> {
+fn parse_tokens(
+    source: &Source,
+    tokens: Vec<TokenWithSpan>,
+    is_postgres: bool,
+) -> Result<ParsedStatement, SqlError> {
     let span = span_of(&tokens);
-    let (tokens, comments) = hint::take(tokens);
+    let (mut tokens, comments) = hint::take(tokens);
     depth::check(&tokens)?;
+    if let Some(start) = tokens::postgres_start(&tokens, is_postgres) {
+        let rest = tokens.split_off(start);
+        tokens.extend(tokens::in_postgres(rest));
+    }
     let hints = hint::parse(source, comments)?;
     let parse = |tokens| {
         let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
         let parser = parser.with_tokens_with_locations(tokens);
-        let mut parser = StatementParser { parser, source, end: span.end };
+        let mut parser = StatementParser { parser, source, end: span.end, is_postgres };
         let place = Span::new(span.end, span.end);
         let parsed = failures::remembered(|| parser.parse_statement())
             .and_then(|statement| parser.expect_end().map(|()| statement))
@@ -158,10 +201,8 @@ fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
 }
 
 /// Statements whose first word is known but that are not supported.
-const UNSUPPORTED: &[&str] = &[
-    "ALTER", "ANALYZE", "CALL", "COMMIT", "GRANT", "LOAD", "MERGE", "REVOKE", "ROLLBACK", "START",
-    "UNLOAD",
-];
+const UNSUPPORTED: &[&str] =
+    &["ALTER", "ANALYZE", "CALL", "GRANT", "LOAD", "MERGE", "REVOKE", "UNLOAD"];
 
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH INSERT \
@@ -173,6 +214,7 @@ struct StatementParser<'a> {
     source: &'a Source<'a>,
     /// The end of the statement's last token.
     end: Location,
+    is_postgres: bool,
 }
 
 impl StatementParser<'_> {
@@ -187,11 +229,12 @@ impl StatementParser<'_> {
         let word = word.value.to_uppercase();
         match word.as_str() {
             _ if self.write_follows() => return self.parse_write(),
-            "SELECT" | "WITH" | "VALUES" => {
-                return Ok(Statement::Query(self.parser.parse_query()?));
-            }
+            "SELECT" | "WITH" | "VALUES" => return self.parse_select(),
             _ => self.parser.next_token(),
         };
+        if let Some(command) = self.parse_transaction(&word)? {
+            return Ok(Statement::Transaction(command));
+        }
         match word.as_str() {
             "CREATE" if self.next_is("INDEX") || self.next_is("UNIQUE") => {
                 self.parse_create_index()
@@ -204,11 +247,6 @@ impl StatementParser<'_> {
             "DROP" if self.accept("TOKEN") => self.parse_drop_token(),
             "DROP" if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
             "DROP" => self.parse_drop(),
-            "BEGIN" if !self.next_is("STATEMENT") => {
-                let message = "transactions are not supported";
-                Err(SqlError::at(SqlErrorCode::Unsupported, token.span, message)
-                    .with_help("BEGIN STATEMENT SET; … END; makes several INSERTs one job"))
-            }
             "EXECUTE" | "BEGIN" => self.parse_statement_set(&word),
             "EXPLAIN" => self.parse_explain(),
             "DESCRIBE" | "DESC" => self.parse_describe(&word),
@@ -229,6 +267,7 @@ impl StatementParser<'_> {
             "STOP" => self.parse_stop_job(),
             "TRUNCATE" => self.parse_truncate(),
             "COPY" => self.parse_copy(),
+            "COMMENT" => self.parse_comment_on(),
             "SET" => self.parse_set(),
             "RESET" if self.at_end() => Ok(Statement::Reset(None)),
             "RESET" => Ok(Statement::Reset(Some(self.parse_key(self.end)?))),
@@ -382,102 +421,6 @@ impl StatementParser<'_> {
         }
         Ok(self.parser.expected(expected, found)?)
     }
-}
-
-/// Words that are often mistyped inside statements, for suggestions.
-const CLAUSES: &[&str] = &[
-    "FROM",
-    "WHERE",
-    "GROUP",
-    "HAVING",
-    "ORDER",
-    "LIMIT",
-    "SELECT",
-    "VALUES",
-    "UNION",
-    "WATERMARK",
-    "PARTITIONED",
-    "ENFORCED",
-    "PRIMARY",
-    "WITH",
-    "INTO",
-    "JOIN",
-    "RETURN",
-    "RETURNS",
-    "TABLE",
-    "VIEW",
-    "FUNCTION",
-    "TABLES",
-    "VIEWS",
-    "FUNCTIONS",
-    "SETTINGS",
-];
-
-// `ParserError` holds only a string, so the dialect's own errors carry their parts behind these
-// markers until they become a `SqlError`.
-/// Separates a message from a quoted suggestion.
-const SUGGESTION: &str = "; did you mean ";
-/// Ends the refusal of a feature.
-const REFUSED: &str = " is not supported";
-/// Precedes the name of an unknown type.
-const UNKNOWN_TYPE: &str = "there is no type '";
-
-impl From<ParserError> for SqlError {
-    /// Extracts the position that sqlparser appends to its message.
-    fn from(error: ParserError) -> Self {
-        let text = match error {
-            ParserError::ParserError(text) | ParserError::TokenizerError(text) => text,
-            ParserError::RecursionLimitExceeded => "expression is nested too deeply".to_owned(),
-        };
-        let (text, location) = split_location(&text);
-        let (message, help) = match text.split_once(SUGGESTION) {
-            Some((message, name)) => (message, Some(format!("did you mean {name}"))),
-            None => (text, None),
-        };
-        let message = match message.strip_prefix("Expected: ") {
-            Some(rest) => format!("expected {rest}"),
-            None if message.starts_with("Expected ") => message.replacen('E', "e", 1),
-            None if message.starts_with("No infix parser for token") => {
-                "there is no such operator".to_owned()
-            }
-            None => message.trim_start_matches("sql parser error: ").to_owned(),
-        };
-        let message = message.replace("literal int", "an integer");
-        let found = message.split_once(", found: ").map(|(_, found)| found.to_owned());
-        let code = if message.ends_with(REFUSED) {
-            SqlErrorCode::Unsupported
-        } else {
-            SqlErrorCode::Parse
-        };
-        let mut error = Self::at_location(code, location, message);
-        error.help = help;
-        if let Some((_, name)) = error.message.split_once(UNKNOWN_TYPE) {
-            error.length = name.trim_end_matches('\'').chars().count().max(1);
-        }
-        if let Some(found) = found {
-            error.message = error.message.replace(", found: EOF", ", found end of input");
-            error.length = found.chars().count().max(1);
-            if found.eq_ignore_ascii_case("UNSIGNED") {
-                error.help = Some(
-                    "unsigned types are not supported; use BIGINT or DECIMAL(20, 0)".to_owned(),
-                );
-            }
-            let is_clause = CLAUSES.iter().any(|clause| clause.eq_ignore_ascii_case(&found));
-            if error.help.is_none() && !is_clause {
-                error = error.with_suggestion(suggest(&found, CLAUSES.iter().copied()));
-            }
-        }
-        error
-    }
-}
-
-fn split_location(text: &str) -> (&str, Location) {
-    let parse = || {
-        let (message, place) = text.rsplit_once(" at Line: ")?;
-        let (line, column) = place.split_once(", Column: ")?;
-        Some((message, Location::new(line.parse().ok()?, column.parse().ok()?)))
-    };
-    parse().unwrap_or((text, Location::empty()))
 }
 
 #[cfg(test)]

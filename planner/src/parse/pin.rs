@@ -69,7 +69,8 @@ impl Pin {
             let takes =
                 |what| invalid(*value_span, format!("option '{key}' takes {what}, not '{value}'"));
             if key == DIALECT {
-                pin.dialect = Some(Dialect::named(value).ok_or_else(|| takes("default or flink"))?);
+                pin.dialect =
+                    Some(Dialect::named(value).ok_or_else(|| takes("default, flink or postgres"))?);
             } else if key == ZONE {
                 pin.zone = Some(value.parse().map_err(|_| takes("a time zone"))?);
             } else {

@@ -26,9 +26,14 @@ pub(crate) fn one_row(values: Vec<Expr>) -> Box<Query> {
 /// Parses an expression, and substitutes `values` for `$0`, `$1` and so on, and `rows` for
 /// `VALUES (0)`.
 pub(crate) fn expression(text: &str, values: &[Expr], rows: Option<&Query>) -> Expr {
-    let mut expr = parser(text).parse_expr().expect("our own SQL is right");
+    let mut expr = parse_expression(text);
     let _ = visit_mut(&mut expr, &mut Parts { values, rows });
     expr
+}
+
+/// Parses an expression.
+pub(crate) fn parse_expression(text: &str) -> Expr {
+    parser(text).parse_expr().expect("our own SQL is right")
 }
 
 /// The tokens get no positions, because those would be mistaken for positions in the script.

@@ -101,7 +101,8 @@ impl Statement {
     }
 }
 
-/// Splits the `>>` that closes nested types into two tokens, which keep their positions.
+/// Splits the `>>` that closes nested types into two tokens, which keep their positions. A string
+/// in dollar quotes becomes an ordinary one.
 pub(crate) fn adapt_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut adapted = Vec::with_capacity(tokens.len());
     let mut depth = 0_usize;
@@ -114,6 +115,10 @@ pub(crate) fn adapt_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             Token::Gt => {
                 depth = depth.saturating_sub(1);
                 adapted.push(token);
+            }
+            Token::DollarQuotedString(quoted) => {
+                adapted
+                    .push(TokenWithSpan::new(Token::SingleQuotedString(quoted.value), token.span));
             }
             Token::ShiftRight if depth > 0 => {
                 depth = depth.saturating_sub(2);

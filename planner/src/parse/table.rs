@@ -1,5 +1,6 @@
 //! Parsing of CREATE TABLE.
 
+use arrow::datatypes::DataType;
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::dialect::{Dialect as _, Precedence};
 use sqlparser::keywords::Keyword;
@@ -11,9 +12,10 @@ use super::types::{parse_declared, parse_nullable};
 use super::{RainstormDialect, StatementParser};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
-    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Metadata, Statement, TableCommand,
-    TableOption,
+    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Identity, Metadata, Statement,
+    TableCommand, TableOption,
 };
+use crate::types::type_sql;
 
 /// The elements between the parentheses of CREATE TABLE.
 #[derive(Default)]
@@ -21,13 +23,22 @@ pub(super) struct Elements {
     pub(super) columns: Vec<ColumnClause>,
     pub(super) watermark: Option<(Ident, Expr)>,
     pub(super) primary_key: Vec<Ident>,
-    /// The enforced key and the defaults.
+    /// The enforced key, the defaults, the identities and the checks.
     pub(super) constraints: Vec<TableOption>,
 }
 
 /// Column constraints of other databases.
-const UNSUPPORTED: &[&str] =
-    &["AUTO_INCREMENT", "CHECK", "COLLATE", "GENERATED", "REFERENCES", "UNIQUE"];
+const UNSUPPORTED: &[&str] = &["AUTO_INCREMENT", "COLLATE", "GENERATED", "UNIQUE"];
+
+/// The types whose columns are identities, with the types of their values.
+const SERIALS: [(&str, DataType); 6] = [
+    ("SMALLSERIAL", DataType::Int16),
+    ("SERIAL2", DataType::Int16),
+    ("SERIAL", DataType::Int32),
+    ("SERIAL4", DataType::Int32),
+    ("BIGSERIAL", DataType::Int64),
+    ("SERIAL8", DataType::Int64),
+];
 
 impl StatementParser<'_> {
     pub(super) fn parse_create_table(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
@@ -114,9 +125,10 @@ impl StatementParser<'_> {
             return Err(SqlError::at(SqlErrorCode::Unsupported, span, message)
                 .with_help(format!("write LIKE {second} after them")));
         }
-        if self.next_is("CONSTRAINT") {
-            self.parser.next_token();
-            self.parser.parse_identifier()?;
+        let name = self.accept("CONSTRAINT").then(|| self.parser.parse_identifier()).transpose()?;
+        if self.next_is("CHECK") && self.parser.peek_nth_token_ref(1).token == Token::LParen {
+            elements.constraints.push(self.parse_check(name.as_ref(), None)?);
+            return Ok(());
         }
         if self.next_is("PRIMARY") && (second_is("KEY") || elements.primary_key.is_empty()) {
             self.parser.next_token();
@@ -175,10 +187,25 @@ impl StatementParser<'_> {
             elements.columns.push(ColumnClause { name, kind, comment });
             return Ok(());
         }
-        let (data_type, declared) = parse_declared(&mut self.parser)?;
-        let mut nullable = parse_nullable(&mut self.parser);
+        let serial = SERIALS.into_iter().find(|(word, _)| self.next_is(word));
+        let mut nullable = serial.is_none();
+        let (data_type, declared) = if let Some((_, data_type)) = serial {
+            let span = self.parser.next_token().span;
+            elements.constraints.push(TableOption::identity(
+                &name.value,
+                Identity::ByDefault,
+                span,
+            ));
+            (data_type.clone(), type_sql(&data_type))
+        } else {
+            parse_declared(&mut self.parser)?
+        };
+        nullable &= parse_nullable(&mut self.parser);
         let metadata = self.parse_metadata()?;
         nullable &= self.parse_constraints(elements, &name)?;
+        if self.next_is("REFERENCES") {
+            return Err(self.refusal("a FOREIGN KEY", "leave out REFERENCES"));
+        }
         if let Some(word) = UNSUPPORTED.iter().find(|word| self.next_is(word)) {
             let span = self.parser.peek_token_ref().span;
             let message = format!("{word} in a column definition is not supported");
@@ -203,9 +230,8 @@ impl StatementParser<'_> {
     ) -> Result<bool, SqlError> {
         let (mut nullable, mut has_default) = (true, false);
         loop {
-            if self.accept("CONSTRAINT") {
-                self.parser.parse_identifier()?;
-            }
+            let own =
+                self.accept("CONSTRAINT").then(|| self.parser.parse_identifier()).transpose()?;
             if self.accept("PRIMARY") {
                 self.expect("KEY")?;
                 self.set_primary_key(elements, vec![name.clone()])?;
@@ -213,11 +239,47 @@ impl StatementParser<'_> {
             } else if !has_default && self.accept("DEFAULT") {
                 elements.constraints.push(self.parse_default(name)?);
                 has_default = true;
+            } else if self.next_is("CHECK") {
+                elements.constraints.push(self.parse_check(own.as_ref(), Some(name))?);
+            } else if let Some(identity) = self.parse_identity()? {
+                elements.constraints.push(TableOption::identity(&name.value, identity, name.span));
+                nullable = false;
             } else {
                 return Ok(nullable);
             }
             nullable &= parse_nullable(&mut self.parser);
         }
+    }
+
+    /// Parses `CHECK (condition)`, which may have a name or belong to a column.
+    fn parse_check(
+        &mut self,
+        name: Option<&Ident>,
+        column: Option<&Ident>,
+    ) -> Result<TableOption, SqlError> {
+        let keyword = self.parser.next_token().span;
+        self.parser.expect_token(&Token::LParen)?;
+        let start = self.parser.peek_token_ref().span.start;
+        self.parser.parse_expr()?;
+        let span = Span::new(start, self.parser.get_current_token().span.end);
+        self.parser.expect_token(&Token::RParen)?;
+        Ok(TableOption::check([name, column], self.source.slice(span), keyword, span))
+    }
+
+    /// Parses `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY`, if that is next.
+    fn parse_identity(&mut self) -> Result<Option<Identity>, SqlError> {
+        use Keyword::{ALWAYS, AS, BY, DEFAULT, GENERATED, IDENTITY};
+        let identity = if self.parser.parse_keywords(&[GENERATED, ALWAYS, AS, IDENTITY]) {
+            Identity::Always
+        } else if self.parser.parse_keywords(&[GENERATED, BY, DEFAULT, AS, IDENTITY]) {
+            Identity::ByDefault
+        } else {
+            return Ok(None);
+        };
+        if self.parser.peek_token_ref().token == Token::LParen {
+            return Err(self.refusal("an identity with options", "its values start at 1"));
+        }
+        Ok(Some(identity))
     }
 
     /// Parses what follows DEFAULT.
@@ -262,6 +324,11 @@ impl StatementParser<'_> {
             let Ident { value: key, span: key_span, .. } = self.parse_option_key()?;
             self.parser.expect_token(&Token::Eq)?;
             let value_span = self.parser.peek_token_ref().span;
+            // It tunes PostgreSQL's pages.
+            if self.is_postgres && key == "fillfactor" {
+                self.parser.parse_literal_uint()?;
+                continue;
+            }
             let value = self.parser.parse_literal_string()?;
             if options.iter().any(|option| option.key == key) {
                 let message = format!("option '{key}' is given twice");

@@ -196,12 +196,6 @@ fn what_is_not_supported_is_named() {
         &["unsupported 1:26: type MULTISET is not supported"],
     );
     check_error("DESCRIBE EXTENDED t", &["unsupported 1:10: DESCRIBE EXTENDED is not supported"]);
-    check_error(
-        "BEGIN",
-        &[
-            "unsupported 1:1: transactions are not supported (BEGIN STATEMENT SET; … END; makes several INSERTs one job)",
-        ],
-    );
 }
 
 #[test]

@@ -13,9 +13,9 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, Tokenizer};
 
 use super::dialect::RainstormDialect;
+use super::error::{REFUSED, SUGGESTION, UNKNOWN_TYPE};
 use super::split::adapt_tokens;
-use super::tokens::is_word;
-use super::{REFUSED, SUGGESTION, UNKNOWN_TYPE};
+use super::tokens::{BARE_NUMERIC, WIDE_FLOAT, is_word};
 use crate::error::suggest;
 
 /// Names of types, for suggestions.
@@ -45,6 +45,9 @@ const TYPE_NAMES: &[&str] = &[
     "VARCHAR",
 ];
 
+/// PostgreSQL's types whose values are strings. Only a declaration tells them from STRING.
+const STORED_AS_STRINGS: [&str; 3] = ["UUID", "JSON", "JSONB"];
+
 /// Flink types that are not supported for columns.
 const UNSUPPORTED_TYPES: &[&str] =
     &["BITMAP", "DESCRIPTOR", "INTERVAL", "MULTISET", "NULL", "RAW", "STRUCTURED", "VARIANT"];
@@ -58,7 +61,9 @@ impl TypePlanner for FlinkTypePlanner {
         &self,
         sql_type: &sqlparser::ast::DataType,
     ) -> datafusion::error::Result<Option<FieldRef>> {
-        let data_type = type_from_text(&sql_type.to_string());
+        let is_instant =
+            matches!(sql_type, sqlparser::ast::DataType::Timestamp(_, TimezoneInfo::Tz));
+        let data_type = type_from_text(&sql_type.to_string()).filter(|_| !is_instant);
         let data_type = if self.0 < SemanticsVersion::V2 {
             data_type.map(|data_type| without_instants(&data_type))
         } else {
@@ -123,6 +128,16 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
         })
     };
     let plain = type_sql(&data_type);
+    let named = (start..=last).find_map(|index| {
+        STORED_AS_STRINGS.into_iter().find(|name| is_word(parser.token_at(index), name))
+    });
+    match (named, &data_type) {
+        (Some(name), DataType::Utf8View) => return Ok((data_type, name.to_owned())),
+        (Some(name), DataType::List(item)) if item.data_type().is_string() => {
+            return Ok((data_type, plain.replace("STRING", name)));
+        }
+        _ => {}
+    }
     let (Token::Word(word), false) = (first, data_type.is_nested()) else {
         return Ok((data_type, plain));
     };
@@ -138,10 +153,14 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
     Ok((data_type, text))
 }
 
-/// Parses a type. `t [NOT NULL] ARRAY` is another spelling of `ARRAY<t [NOT NULL]>`.
+/// Parses a type. `t[]` and `t [NOT NULL] ARRAY` are other spellings of `ARRAY<t [NOT NULL]>`.
 pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
     let mut data_type = parse_named_type(parser)?;
     for _ in 0..=SUFFIXES_MAX {
+        if parser.consume_tokens(&[Token::LBracket, Token::RBracket]) {
+            data_type = DataType::new_list(data_type, true);
+            continue;
+        }
         let is = |index, word| is_word(parser.peek_nth_token_ref(index), word);
         let constraint = if is(0, "NOT") && is(1, "NULL") { 2 } else { usize::from(is(0, "NULL")) };
         if is(constraint, "MULTISET") {
@@ -173,16 +192,21 @@ fn parse_named_type(parser: &mut Parser) -> Result<DataType, ParserError> {
     let data_type = match word.value.to_uppercase().as_str() {
         "BOOLEAN" | "BOOL" => DataType::Boolean,
         "TINYINT" => DataType::Int8,
-        "SMALLINT" => DataType::Int16,
-        "INT" | "INTEGER" => DataType::Int32,
-        "BIGINT" => DataType::Int64,
-        "FLOAT" | "REAL" => DataType::Float32,
+        "SMALLINT" | "INT2" => DataType::Int16,
+        "INT" | "INTEGER" | "INT4" => DataType::Int32,
+        "BIGINT" | "INT8" => DataType::Int64,
+        _ if word.keyword == WIDE_FLOAT => match parse_number(parser)? {
+            Some(..=24) => DataType::Float32,
+            _ => DataType::Float64,
+        },
+        "FLOAT" | "REAL" | "FLOAT4" => DataType::Float32,
         "DOUBLE" => {
             let _ = parser.parse_keyword(Keyword::PRECISION);
             DataType::Float64
         }
-        "DECIMAL" | "DEC" | "NUMERIC" => parse_decimal(parser)?,
-        "STRING" | "TEXT" => DataType::Utf8View,
+        "DECIMAL" | "DEC" | "NUMERIC" => parse_decimal(parser, word.keyword == BARE_NUMERIC)?,
+        "STRING" | "TEXT" | "UUID" | "JSON" | "JSONB" => DataType::Utf8View,
+        "BYTEA" => DataType::Binary,
         "VARCHAR" | "CHAR" | "CHARACTER" => {
             let _ = parser.parse_keyword(Keyword::VARYING);
             parse_number(parser)?;
@@ -203,7 +227,7 @@ fn parse_named_type(parser: &mut Parser) -> Result<DataType, ParserError> {
             DataType::Time32(TimeUnit::Millisecond)
         }
         "TIMESTAMP" => parse_timestamp(parser, token.span.start)?,
-        "TIMESTAMP_LTZ" => instant_type(parse_unit(parser, token.span.start)?),
+        "TIMESTAMP_LTZ" | "TIMESTAMPTZ" => instant_type(parse_unit(parser, token.span.start)?),
         "ROW" | "STRUCT" => DataType::Struct(parse_fields(parser)?),
         "ARRAY" => {
             parser.expect_token(&Token::Lt)?;
@@ -224,11 +248,11 @@ fn unknown_type<T>(name: &str, location: Location) -> Result<T, ParserError> {
     Err(ParserError::ParserError(format!("{UNKNOWN_TYPE}{name}'{hint}{location}")))
 }
 
-fn parse_decimal(parser: &mut Parser) -> Result<DataType, ParserError> {
+fn parse_decimal(parser: &mut Parser, is_postgres: bool) -> Result<DataType, ParserError> {
     let location = parser.peek_token_ref().span.start;
-    let (mut precision, mut scale) = (10, 0);
+    let (mut precision, mut scale) = if is_postgres { (38, 18) } else { (10, 0) };
     if parser.consume_token(&Token::LParen) {
-        precision = parser.parse_literal_uint()?;
+        (precision, scale) = (parser.parse_literal_uint()?, 0);
         if parser.consume_token(&Token::Comma) {
             scale = parser.parse_literal_uint()?;
         }

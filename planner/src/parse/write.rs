@@ -40,6 +40,15 @@ impl StatementParser<'_> {
         write_verb(tokens).is_some()
     }
 
+    /// Parses a query. With FOR UPDATE, it locks rows as a statement that changes them does.
+    pub(super) fn parse_select(&mut self) -> Result<Statement, SqlError> {
+        let query = self.parser.parse_query()?;
+        Ok(match self.is_postgres.then(|| Write::locking(&query)).flatten() {
+            Some(write) => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
+            None => Statement::Query(query),
+        })
+    }
+
     pub(super) fn parse_write(&mut self) -> Result<Statement, SqlError> {
         let with = self.parse_with()?;
         let mut write = if self.accept("INSERT") {

@@ -8,6 +8,7 @@ use rainstorm_core::semantics::Semantics;
 use sqlparser::ast::{Expr, Select, SelectItem, Visit, Visitor};
 
 use crate::bind::{corrected_call, name_of};
+use crate::settings::Settings;
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
     ViewCommand,
@@ -24,10 +25,13 @@ const SERIES: &str = "GENERATE_SERIES in a SELECT list returns one array, not a 
 pub(super) fn warnings(
     parsed: &ParsedStatement,
     has_bare_decimal: bool,
-    semantics: Semantics,
+    settings: &Settings,
 ) -> BTreeSet<String> {
+    if settings.is_postgres() {
+        return BTreeSet::new();
+    }
     let warnings = has_bare_decimal.then(|| BARE_DECIMAL.to_owned()).into_iter().collect();
-    let mut advisor = Advisor { semantics, warnings };
+    let mut advisor = Advisor { semantics: settings.semantics(), warnings };
     advisor.statement(&parsed.statement);
     advisor.warnings
 }

@@ -86,8 +86,8 @@ impl Checker<'_> {
     }
 
     fn advise(&mut self, parsed: &ParsedStatement, tokens: &[TokenWithSpan]) {
-        let semantics = self.planner.session.settings.semantics();
-        for message in advice::warnings(parsed, parse::has_bare_decimal(tokens), semantics) {
+        let settings = &self.planner.session.settings;
+        for message in advice::warnings(parsed, parse::has_bare_decimal(tokens), settings) {
             self.warn(FindingKind::Meaning, parsed.span, message);
         }
     }

@@ -174,7 +174,7 @@ impl ScriptPlanner<'_> {
         let settings = Settings::of_view(&record.settings, timeline).map_err(SqlError::from)?;
         let session = Session { catalog, settings, ..Session::default() };
         let mut planner = ScriptPlanner::new(self.planner, session, "/");
-        for statement in &parse::parse_script(&insert)? {
+        for statement in &parse::parse_script_in(&insert, planner.context().is_postgres())? {
             planner.statement(statement)?;
         }
         let mut steps = planner.finish()?.1.into_iter();

@@ -10,6 +10,7 @@ mod materialized;
 mod mutable;
 mod parameters;
 mod tables;
+mod transactions;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -19,16 +20,17 @@ use std::time::Duration;
 
 use rainstorm_core::time::ClockRef;
 use rainstorm_functions::{Registry, registry};
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
+use crate::bind::RowOrder;
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
 use crate::query::{self, BoundInsert};
-use crate::resolve::resolve_query;
+use crate::resolve::resolve_result;
 use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
@@ -36,9 +38,9 @@ use crate::show;
 use crate::statement::{
     DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
 };
-use crate::stored;
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
+use crate::{stored, transaction};
 
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
 /// RESET.
@@ -97,7 +99,9 @@ impl Planner {
         begin(session.settings.statement_timeout().map(|timeout| timeout.max(PARSE_TIMEOUT_MIN)));
         let template = Template::new(&script.text, &script.variables)?;
         let plan = || {
-            let statements = parse::parse_annotated(template.text(), parse::has_bare_decimal)?;
+            let is_postgres = session.settings.is_postgres();
+            let statements =
+                parse::parse_annotated(template.text(), is_postgres, parse::has_bare_decimal)?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
@@ -106,8 +110,8 @@ impl Planner {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
                 begin(run.timeout_of(&statement.statement));
-                let semantics = run.session.settings.semantics();
-                for message in advice::warnings(statement, *has_bare_decimal, semantics) {
+                for message in advice::warnings(statement, *has_bare_decimal, &run.session.settings)
+                {
                     run.push(Step::Warning { message });
                 }
                 run.statement_of(user.as_ref(), statement)
@@ -208,6 +212,7 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
+        self.check_allowed(&parsed.statement, parsed.span)?;
         let replaced = self.replaced_directory(&parsed.statement);
         let checks_itself = match &parsed.statement {
             Statement::Query(_) | Statement::Materialized(_) => true,
@@ -223,6 +228,7 @@ impl<'a> ScriptPlanner<'a> {
             define::check_views_intact(&before, &self.session.catalog)?;
         }
         self.warn_if_left(replaced.as_deref());
+        self.note_definition(&parsed.statement);
         Ok(())
     }
 
@@ -237,15 +243,9 @@ impl<'a> ScriptPlanner<'a> {
             | Statement::CreateFunction(_)
             | Statement::Drop(_) => self.define(&parsed.statement, true),
             Statement::Insert(inserts) => self.inserts(inserts, parsed.span),
+            Statement::Transaction(command) => self.transaction(command, parsed.span),
             Statement::Table(command) => self.table_command(command, parsed.span),
-            Statement::Query(select) => {
-                self.flush()?;
-                self.check_reached(parsed.span)?;
-                let resolved = resolve_query(self.context(), select)?;
-                let step = query::plan_select(self.context(), &resolved)?;
-                self.push(step);
-                Ok(())
-            }
+            Statement::Query(select) => self.select(select, parsed.span),
             Statement::Set { .. } | Statement::Reset(_) => self.set(&parsed.statement),
             Statement::Show(Show::Jobs) => self.after_inserts(Step::ShowJobs, parsed.span),
             Statement::Show(Show::Members) => self.after_inserts(Step::ShowMembers, parsed.span),
@@ -274,7 +274,7 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
             Statement::ShowCreate(name) => {
-                let sql = self.relation(name)?.to_sql_in(self.context().semantics());
+                let sql = self.relation(name)?.to_sql_in(self.session.settings.semantics());
                 let sql = Passwords::find(&sql).masked();
                 self.push(Step::Rows(show::text_rows(["sql"], [[sql]])));
                 Ok(())
@@ -293,6 +293,16 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
         }
+    }
+
+    fn select(&mut self, select: &Query, span: Span) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.check_reached(span)?;
+        let (resolved, labels) = resolve_result(self.context(), select)?;
+        let mut step = query::plan_select(self.context(), &resolved, RowOrder::Shown)?;
+        query::label_step(&mut step, &labels);
+        self.push(step);
+        Ok(())
     }
 
     /// Adds a step that waits for all earlier INSERTs.
@@ -349,6 +359,10 @@ impl<'a> ScriptPlanner<'a> {
         let refused = |key: &Ident, error: InvalidSetting| SqlError::from(error).or_at(key.span);
         let mut settings = self.session.settings.clone();
         let step = match statement {
+            Statement::Set { key, .. } if key.value == transaction::SETTING => {
+                let message = "only BEGIN opens a transaction";
+                return Err(SqlError::at(SqlErrorCode::InvalidSetting, key.span, message).into());
+            }
             Statement::Set { key, value } => {
                 match settings.set(&key.value, value).map_err(|error| refused(key, error))? {
                     SetOutcome::Holds(message) => Step::Done { message },

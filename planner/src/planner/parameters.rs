@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
@@ -11,7 +11,8 @@ use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};
 use crate::bind::bind_query;
-use crate::resolve::resolve_with_parameters;
+use crate::catalog::Column;
+use crate::resolve::{labelled_field, resolve_with_parameters};
 use crate::script::Script;
 use crate::session::{QueryContext, Session};
 use crate::statement::{Insert, Statement, TableCommand, Write, is_default};
@@ -19,7 +20,7 @@ use crate::user::User;
 use crate::visit::change_expressions;
 use crate::{parse, query};
 
-type Types = BTreeMap<usize, DataType>;
+type Types = BTreeMap<usize, Field>;
 
 impl Planner {
     /// Returns the types of the parameters of a query or a write, by their numbers. A parameter
@@ -27,9 +28,19 @@ impl Planner {
     /// values reports that.
     #[must_use]
     pub fn parameter_types(&self, session: Session, script: &Script) -> BTreeMap<usize, DataType> {
+        let fields = self.parameter_fields(session, script).into_iter();
+        fields.map(|(number, field)| (number, field.data_type().clone())).collect()
+    }
+
+    /// Like [`parameter_types`](Self::parameter_types). The fields have the labels of UUID and JSON.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
         let run = ScriptPlanner::new(self, session, &script.base_directory);
         let (user, mut types) = (User::of(&script.variables), Types::new());
-        for parsed in parse::parse_script(&script.text).unwrap_or_default() {
+        for parsed in
+            parse::parse_script_in(&script.text, run.context().is_postgres()).unwrap_or_default()
+        {
             if run.authorize(user.as_ref(), &parsed.statement).is_ok() {
                 of_statement(run.context(), &parsed.statement, &mut types);
             }
@@ -70,7 +81,7 @@ fn of_write(context: QueryContext<'_>, write: &Write, types: &mut Types) {
     let Ok(assignments) = query::assignments(context, write, &table) else { return };
     for (name, value) in &assignments {
         if let Some(column) = table.physical_columns().find(|column| column.name == *name) {
-            of_assigned(value, &column.data_type, types);
+            of_assigned(value, column, types);
         }
     }
     let values = assignments.into_iter().map(|(_, value)| value);
@@ -78,20 +89,23 @@ fn of_write(context: QueryContext<'_>, write: &Write, types: &mut Types) {
 }
 
 /// Gives a parameter that is assigned as it is the type of its column.
-fn of_assigned(expr: &Expr, column: &DataType, types: &mut Types) {
+fn of_assigned(expr: &Expr, column: &Column, types: &mut Types) {
     if let Expr::Value(value) = expr
         && let Value::Placeholder(name) = &value.value
     {
-        add(types, name, column);
+        add(types, &labelled_field(column).with_name(name));
     }
 }
 
 fn of_query(context: QueryContext<'_>, query: &Query, types: &mut Types) {
-    let Ok(query) = resolve_with_parameters(context, query) else { return };
+    let Ok((query, labelled)) = resolve_with_parameters(context, query) else { return };
+    for parameter in &labelled {
+        add(types, parameter);
+    }
     let Ok(plan) = bind_query(context, &query) else { return };
     let mut note = |node: &LogicalPlan, expr: &BoundExpr| {
         if let Some((BoundExpr::Placeholder(parameter), data_type)) = typed(node, expr) {
-            add(types, &parameter.id, &data_type);
+            add(types, &Field::new(&parameter.id, data_type, true));
         }
         Ok(TreeNodeRecursion::Continue)
     };
@@ -118,21 +132,21 @@ fn typed<'a>(node: &LogicalPlan, expr: &'a BoundExpr) -> Option<(&'a BoundExpr, 
 /// Infers the types of the parameters that are inserted as they are.
 fn of_target(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
     let Some(table) = context.session.table(&insert.table.value) else { return };
-    let schema = table.for_insert().physical_schema();
+    let table = table.for_insert();
     let find = |name: &str| {
-        let similar = || schema.fields().iter().find(|it| it.name().eq_ignore_ascii_case(name));
-        schema.fields().iter().find(|it| it.name() == name).or_else(similar)
+        let similar = || table.physical_columns().find(|it| it.name.eq_ignore_ascii_case(name));
+        table.physical_columns().find(|it| it.name == name).or_else(similar)
     };
     let columns: Vec<_> = if insert.columns.is_empty() {
         let fixed: Vec<_> = insert.partition.iter().map(|(name, _)| find(&name.value)).collect();
-        schema.fields().iter().map(Some).filter(|it| !fixed.contains(it)).collect()
+        table.physical_columns().map(Some).filter(|it| !fixed.contains(it)).collect()
     } else {
         insert.columns.iter().map(|name| find(&name.value)).collect()
     };
     for row in rows_of(&insert.source) {
         for (expr, column) in row.into_iter().zip(&columns) {
             if let Some(column) = column {
-                of_assigned(expr, column.data_type(), types);
+                of_assigned(expr, column, types);
             }
         }
     }
@@ -155,9 +169,10 @@ fn rows_of(query: &Query) -> Vec<Vec<&Expr>> {
     }
 }
 
-fn add(types: &mut Types, name: &str, data_type: &DataType) {
-    let number = name.strip_prefix('$').and_then(|number| number.parse().ok());
-    if let Some(number) = number.filter(|_| !data_type.is_null()) {
-        types.entry(number).or_insert_with(|| data_type.clone());
+/// Adds a parameter, which is named as in `$1`, unless its type is already known.
+fn add(types: &mut Types, parameter: &Field) {
+    let number = parameter.name().strip_prefix('$').and_then(|number| number.parse().ok());
+    if let Some(number) = number.filter(|_| !parameter.data_type().is_null()) {
+        types.entry(number).or_insert_with(|| parameter.clone());
     }
 }

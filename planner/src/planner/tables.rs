@@ -13,10 +13,11 @@ use crate::define::{self, TableFromQuery};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::infer;
 use crate::query::{self, BoundInsert, BoundWrite};
-use crate::resolve::resolve_query;
+use crate::resolve::{resolve_query, resolve_result};
 use crate::script::{CreatedTable, Step};
 use crate::statement::{
-    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
+    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption, Verb,
+    Write,
 };
 
 impl ScriptPlanner<'_> {
@@ -34,6 +35,17 @@ impl ScriptPlanner<'_> {
                 Ok(())
             }
             TableCommand::Alter(table, alteration) => self.alter(table, alteration),
+            TableCommand::Maintain(table, MaintenanceClause::Truncate)
+                if self.session.settings.is_in_transaction() =>
+            {
+                self.write(&Write::new(Verb::Delete, table.name.clone()), span)
+            }
+            TableCommand::Comment { relation, column, text } => {
+                let relation = self.relation(relation)?.clone();
+                define::set_comment(&mut self.session, relation, column.as_ref(), text.clone())?;
+                self.push(Step::Done { message: "comment set".to_owned() });
+                Ok(())
+            }
             TableCommand::Maintain(table, clause) => self.maintain(table, clause, span),
             TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
             TableCommand::Purge { drop, cascades } => self.purge(drop, *cascades, span),
@@ -102,8 +114,8 @@ impl ScriptPlanner<'_> {
             self.push(Step::Done { message });
             return Ok(());
         }
-        let source = Box::new(resolve_query(self.context(), query)?);
-        let schema = query::query_schema(self.context(), &source)?;
+        let (source, labels) = resolve_result(self.context(), query)?;
+        let schema = query::labelled(&*query::query_schema(self.context(), &source)?, &labels);
         let mut session = self.session.clone();
         let TableFromQuery { table, replaced, columns, chosen_path } = self
             .definer(true)
@@ -115,10 +127,10 @@ impl ScriptPlanner<'_> {
             columns,
             partition: Vec::new(),
             overwrite: create.mode.or_replace && can_overwrite && chosen_path.is_none(),
-            source,
+            source: Box::new(source),
         };
         // The query does not see the new table, which may hide or replace one that it reads.
-        if table.has_enforced_key() {
+        if table.enforced_feature().is_some() {
             let bound = BoundWrite::of_insert(self.context(), &insert, &table)?;
             self.flush()?;
             self.check_reached(create.name.span)?;

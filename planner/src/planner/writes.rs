@@ -20,7 +20,7 @@ impl ScriptPlanner<'_> {
         self.check_own_files(&table, span)?;
         self.flush()?;
         self.check_reached(span)?;
-        if !matches!(write.verb, Verb::Insert(..)) {
+        if !matches!(write.verb, Verb::Insert(..)) && write.locked.is_none() {
             table = self.make_mutable(&table, write.table.span)?;
         }
         let bound = BoundWrite::bind(self.context(), write, &table)?;
@@ -36,7 +36,7 @@ impl ScriptPlanner<'_> {
         if let Some(bound) = self.bind_write(inserts)? {
             self.flush()?;
             // A job can run beside the unbounded ones, if it reads nothing that they write.
-            if self.unbounded.is_empty() || bound.plan.is_enforced {
+            if self.unbounded.is_empty() || self.must_write(inserts) {
                 self.check_reached(span)?;
                 self.push_write(bound);
                 return Ok(());
@@ -65,7 +65,7 @@ impl ScriptPlanner<'_> {
     /// Returns `None` if INSERTs are a job.
     pub(super) fn bind_write(&self, inserts: &[Insert]) -> Result<Option<BoundWrite>, SqlErrors> {
         let Some((insert, table)) = self.only_insert(inserts) else { return Ok(None) };
-        if table.has_enforced_key() {
+        if self.must_write(inserts) {
             return BoundWrite::bind(self.context(), &Write::of_insert(insert), table).map(Some);
         }
         let may_write = self.is_never_restored() && !self.needs_jobs;
@@ -83,11 +83,17 @@ impl ScriptPlanner<'_> {
     /// Returns whether a statement changes rows in a way that no job can.
     pub(super) fn needs_write(&self, statement: &Statement) -> bool {
         match statement {
-            Statement::Insert(inserts) => {
-                self.only_insert(inserts).is_some_and(|(_, table)| table.has_enforced_key())
-            }
+            Statement::Insert(inserts) => self.must_write(inserts),
             other => is_write(other),
         }
+    }
+
+    /// Returns whether an INSERT cannot be a job.
+    fn must_write(&self, inserts: &[Insert]) -> bool {
+        self.only_insert(inserts).is_some_and(|(_, table)| {
+            table.enforced_feature().is_some()
+                || self.session.settings.is_in_transaction() && query::is_writable(table)
+        })
     }
 
     pub(super) fn push_write(&mut self, bound: BoundWrite) {

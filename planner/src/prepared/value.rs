@@ -3,6 +3,7 @@
 //! A value reaches the SQL either quoted, or after it has been parsed as a number or a boolean. So
 //! no value can change the structure of its statement.
 
+use rainstorm_core::postgres::number::plain_decimal;
 use sqlparser::keywords::Keyword;
 
 use crate::types::text_sql;
@@ -50,9 +51,6 @@ pub enum Value {
     /// An array of one dimension.
     Array(ValueType, Option<Vec<Option<String>>>),
 }
-
-/// The largest exponent of a decimal. It limits the length of the literal.
-const EXPONENT_MAX: u32 = 100;
 
 impl Value {
     /// Returns the SQL of the value, or the reason why it is invalid.
@@ -135,6 +133,8 @@ impl ValueType {
             }
             Self::Float | Self::Double => {
                 let is_number = text.trim().parse::<f64>().is_ok();
+                // FLOAT has 64 bits in PostgreSQL's dialect.
+                let name = if self == Self::Float { "REAL" } else { name };
                 is_number.then(|| format!("CAST({} AS {name})", text_sql(text.trim())))
             }
             Self::Decimal => decimal(text.trim()),
@@ -163,24 +163,11 @@ pub fn parse_boolean(text: &str) -> Option<bool> {
 /// Returns a cast to the narrowest DECIMAL that holds a number. Without the cast, `5` would be an
 /// INT and `5e0` a DOUBLE.
 fn decimal(text: &str) -> Option<String> {
-    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let exponent = exponent.parse::<i32>().ok().filter(|it| it.unsigned_abs() <= EXPONENT_MAX)?;
-    let sign = if number.starts_with('-') { "-" } else { "" };
-    let number = number.strip_prefix(['-', '+']).unwrap_or(number);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits = [whole, fraction].concat();
-    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
-        return None;
-    }
-    let scale = fraction.len() as i64 - i64::from(exponent);
-    let (zeros, scale) = ((-scale).max(0) as usize, scale.max(0) as usize);
-    let digits = digits + &"0".repeat(zeros);
-    let digits = digits.trim_start_matches('0');
-    let precision = digits.len().max(scale).max(1);
-    let digits = "0".repeat((scale + 1).saturating_sub(digits.len())) + digits;
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    let point = if scale == 0 { "" } else { "." };
-    Some(format!("CAST('{sign}{whole}{point}{fraction}' AS DECIMAL({precision}, {scale}))"))
+    let digits = plain_decimal(text)?;
+    let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
+    let scale = fraction.len();
+    let precision = (whole.trim_start_matches(['-', '0']).len() + scale).max(1);
+    Some(format!("CAST('{digits}' AS DECIMAL({precision}, {scale}))"))
 }
 
 #[cfg(test)]

@@ -135,7 +135,8 @@ pub(super) fn omitted(
             constant(context, &resolve_expression(context, &default, &Schema::empty())?)?;
         return assigned(context, value, &from, column, table).map_err(place);
     }
-    if column.nullable {
+    // The leader numbers the rows that have NULL in an identity column.
+    if column.nullable || table.identities().contains_key(&column.name) {
         return Ok(Expr::Literal(ScalarValue::try_from(&column.data_type).map_err(place)?, None));
     }
     let message =

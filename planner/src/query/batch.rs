@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::FieldRef;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, ScalarValue, TableReference, internal_err};
+use datafusion::common::{Column, DFSchema, ScalarValue, TableReference};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction_owned};
@@ -226,7 +226,8 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
     let replaced = plan.rewrite_up(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(table) = CatalogTable::definition_of(&scan.source) else {
-            return internal_err!("table '{}' is not in the catalog", scan.table_name);
+            // It reads the previous rows of a recursive query.
+            return Ok(Transformed::no(LogicalPlan::TableScan(scan)));
         };
         let declared = DFSchema::try_from(table.physical_schema())?;
         // The source applies the filters. The scan keeps them too, because DataFusion compares scans

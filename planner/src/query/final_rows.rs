@@ -17,6 +17,7 @@ use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
 use super::system;
 use crate::analyzer::analyze;
+use crate::bind::RowOrder;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
 use crate::execution::Engine;
@@ -39,7 +40,7 @@ pub(crate) fn plan_final_rows(
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
     let diagnose = |error: DataFusionError| from_datafusion_in(&error, query);
     let settings = &context.session.settings;
-    let bound = system::bind_rows(context, query, false).map_err(place)?;
+    let bound = system::bind_rows(context, query, RowOrder::Shown, false).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?;
     let rejects = Rejects::of(context, &bound, None).map_err(place)?;
     let stream = |share| {

@@ -101,9 +101,9 @@ impl BoundInsert {
         table: &TableDefinition,
     ) -> Result<Self, SqlErrors> {
         let span = insert.table.span;
-        if table.has_enforced_key() {
+        if let Some(feature) = table.enforced_feature() {
             let message = format!(
-                "a statement set that writes '{}', whose PRIMARY KEY is enforced, is not supported",
+                "a statement set that writes '{}', which has {feature}, is not supported",
                 table.name
             );
             return Err(unsupported(span, message).with_help("run the INSERT by itself").into());

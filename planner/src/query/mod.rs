@@ -6,6 +6,7 @@ mod batch;
 mod constants;
 mod final_rows;
 mod insert;
+mod labels;
 mod maintenance;
 mod mode;
 mod output;
@@ -28,15 +29,16 @@ use sqlparser::tokenizer::Span;
 use self::batch::BatchPlan;
 pub(crate) use self::final_rows::plan_final_rows;
 pub(crate) use self::insert::BoundInsert;
+pub(crate) use self::labels::{label_step, labelled};
 pub(crate) use self::maintenance::plan_maintenance;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
 pub(crate) use self::system::functions;
 pub(crate) use self::write::{
-    BoundWrite, assignments, check_default, is_writable, parameter_query, written_table,
+    BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query, written_table,
 };
 use crate::analyzer::analyze;
-use crate::bind::{bind_query, bind_view};
+use crate::bind::{RowOrder, bind_query, bind_view};
 use crate::catalog::ViewDefinition;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrors, ViewError, fail, unsupported};
@@ -54,9 +56,13 @@ use crate::stream::{Results, derive};
 ///
 /// # Errors
 /// If the query is invalid or not supported.
-pub(crate) fn plan_select(context: QueryContext<'_>, query: &Query) -> Result<Step, SqlErrors> {
+pub(crate) fn plan_select(
+    context: QueryContext<'_>,
+    query: &Query,
+    order: RowOrder,
+) -> Result<Step, SqlErrors> {
     let settings = &context.session.settings;
-    Ok(match select(context, query)? {
+    Ok(match select(context, query, order)? {
         Planned::Batch(batch) => Step::Batch {
             query: batch.query,
             memory_budget_bytes: settings.job_settings().memory_budget_bytes,
@@ -72,10 +78,12 @@ type Streamed = (LogicalPlan, Results, JobPlan);
 fn select(
     context: QueryContext<'_>,
     query: &Query,
+    order: RowOrder,
 ) -> Result<Planned<Streamed, BatchPlan>, SqlErrors> {
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
     let mode = context.session.settings.runtime_mode();
-    let bound = system::bind_rows(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
+    let bound =
+        system::bind_rows(context, query, order, mode == RuntimeMode::Streaming).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?.for_select();
     let rejects = Rejects::of(context, &bound, None).map_err(place)?;
     let stream = |share| {
@@ -112,7 +120,7 @@ pub(crate) fn explain_select(
     context: QueryContext<'_>,
     query: &Query,
 ) -> Result<Explained, SqlErrors> {
-    match select(context, query)? {
+    match select(context, query, RowOrder::Shown)? {
         Planned::Batch(batch) => Ok(vec![(BATCH_PLAN.to_owned(), plan_text(&batch.plan))]),
         Planned::Stream((plan, results, job)) => {
             Ok(vec![logical_plan(&[(&plan, results)])?, job_graph(&job)])

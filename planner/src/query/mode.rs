@@ -85,7 +85,8 @@ impl Inputs {
                             inputs.unbounded.get_or_insert_with(|| table.name.clone());
                         }
                     }
-                    None => inputs.are_files = false,
+                    // It reads the previous rows of a recursive query.
+                    None => inputs.suits_batch = true,
                 },
                 // Only the streaming engine reports retractions that match no row.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,

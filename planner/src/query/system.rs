@@ -16,7 +16,7 @@ use super::arrival::depends_on_arrival;
 use super::recent::with_present_bounds;
 use super::time_predicates::make_continuous;
 use super::view_schema;
-use crate::bind::{Scans, bind_scanning};
+use crate::bind::{RowOrder, Scans, bind_scanning};
 use crate::catalog::{CatalogTable, Relation, RelationKind, TableDefinition, system_tables};
 use crate::dependencies::relations_used;
 use crate::passwords::Passwords;
@@ -36,7 +36,7 @@ const SCHEMA: &str = "public";
 /// # Errors
 /// As [`bind_scanning`].
 pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> Result<LogicalPlan> {
-    fill(context, bind_scanning(context, query, Scans::Files, follows)?, follows)
+    fill(context, bind_scanning(context, query, Scans::Files, RowOrder::Ignored, follows)?, follows)
 }
 
 /// Like [`bind`], for a query that is never restored. It reads the rows of managed relations.
@@ -46,16 +46,18 @@ pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> R
 pub(super) fn bind_rows(
     context: QueryContext<'_>,
     query: &Query,
+    order: RowOrder,
     follows: bool,
 ) -> Result<LogicalPlan> {
-    let plan = bind_scanning(context, query, Scans::Rows, follows)?;
+    let plan = bind_scanning(context, query, Scans::Rows, order, follows)?;
     let has_keyed_rows = |node: &LogicalPlan| {
         let LogicalPlan::TableScan(scan) = node else { return Ok(false) };
         Ok(CatalogTable::definition_of(&scan.source).is_some_and(|table| table.has_keyed_rows()))
     };
     if depends_on_arrival(&plan)? && any_node(&plan, has_keyed_rows)? {
         // Only their files have the order in which the rows were last written.
-        return bind(context, query, follows);
+        let plan = bind_scanning(context, query, Scans::Files, order, follows)?;
+        return fill(context, plan, follows);
     }
     fill(context, plan, follows)
 }
@@ -165,10 +167,11 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
+            let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
             let (temporary, comment) = (table.temporary, &table.comment);
             json!([
                 schema, name, kind, temporary, comment, query, key, columns, connector, uses,
-                defaults
+                defaults, types
             ])
         }
         Relation::View(view) => {
@@ -177,7 +180,20 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
             let query = Passwords::find(&view.query_sql).masked();
             let (temporary, comment) = (view.temporary, &view.comment);
-            json!([schema, name, "view", temporary, comment, query, [], columns, null, uses, null])
+            json!([
+                schema,
+                name,
+                "view",
+                temporary,
+                comment,
+                query,
+                [],
+                columns,
+                null,
+                uses,
+                null,
+                null
+            ])
         }
     }
 }

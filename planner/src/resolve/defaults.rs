@@ -1,23 +1,25 @@
-//! Finds the DEFAULT of a column, and puts it where a statement says DEFAULT.
+//! Resolves the expressions of DEFAULT and CHECK, and puts a default where a statement says DEFAULT.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr, Ident, Query, SetExpr, Value, Visitor};
 use sqlparser::tokenizer::Span;
 
+use super::scope::{Columns, RelationScope, Scope};
+use super::{Resolver, Target};
 use crate::catalog::{Column, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::parse::parse_script;
+use crate::parse::parse_script_in;
 use crate::parse::pin::Pin;
 use crate::session::QueryContext;
 use crate::statement::{Insert, Statement, is_default};
 use crate::visit::visit;
 
-/// Parses the SQL of a DEFAULT. The positions in the result do not refer to the script.
+/// Parses the SQL of a DEFAULT or a CHECK. The positions in the result do not refer to the script.
 ///
 /// # Errors
 /// If it is not one expression, or has a subquery.
-pub(crate) fn parse_default(sql: &str) -> Result<Expr, SqlErrors> {
+pub(crate) fn parse_constraint(sql: &str, is_postgres: bool) -> Result<Expr, SqlErrors> {
     struct Subqueries;
 
     impl Visitor for Subqueries {
@@ -28,7 +30,7 @@ pub(crate) fn parse_default(sql: &str) -> Result<Expr, SqlErrors> {
         }
     }
 
-    let parsed = parse_script(&format!("VALUES ({sql})"))?;
+    let parsed = parse_script_in(&format!("VALUES ({sql})"), is_postgres)?;
     if let [only] = &parsed[..]
         && let Statement::Query(query) = &only.statement
         && let SetExpr::Values(values) = &*query.body
@@ -38,8 +40,46 @@ pub(crate) fn parse_default(sql: &str) -> Result<Expr, SqlErrors> {
     {
         return Ok(expr.clone());
     }
-    let message = "a DEFAULT must be an expression without subqueries";
+    let message = "a DEFAULT or a CHECK must be an expression without subqueries";
     Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).into())
+}
+
+/// Resolves the DEFAULT that a statement gives to a column.
+///
+/// # Errors
+/// If it is not an expression without columns and subqueries.
+pub(crate) fn resolve_default(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &str,
+    sql: &str,
+) -> Result<Expr, SqlErrors> {
+    let mut expr = parse_constraint(sql, context.is_postgres())?;
+    let (mut resolver, scope) =
+        (Resolver { is_stored: true, ..Resolver::over(context, &expr) }, Scope::default());
+    let kind = resolver.translate(&mut expr, &scope);
+    if let Some(column) = table.physical_columns().find(|known| known.name == column) {
+        resolver.assign(&mut expr, &kind, &Target::of(table, column));
+    }
+    resolver.names(&mut expr, &scope);
+    resolver.finish(expr)
+}
+
+/// Resolves the CHECK that a statement gives to a table.
+///
+/// # Errors
+/// If it has unknown names or subqueries.
+pub(crate) fn resolve_check(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    sql: &str,
+) -> Result<Expr, SqlErrors> {
+    let mut expr = parse_constraint(sql, context.is_postgres())?;
+    let mut resolver = Resolver { is_stored: true, ..Resolver::over(context, &expr) };
+    let columns = Columns::of_table(table);
+    resolver
+        .expressions(&mut expr, &Scope::of(RelationScope { columns, ..RelationScope::default() }));
+    resolver.finish(expr)
 }
 
 /// Returns the DEFAULT of a column in its table's dialect, if it has one. It is not resolved.
@@ -52,9 +92,11 @@ pub(crate) fn default_of(
     column: &str,
 ) -> Result<Option<Expr>, SqlErrors> {
     let Some(sql) = table.defaults().remove(column) else { return Ok(None) };
-    let expr = parse_default(&sql)?;
+    let expr = parse_constraint(&sql, false)?;
     // A literal can be assigned to more types than an expression.
-    if table.dialect() == context.semantics().dialect || matches!(expr, Expr::Value(_)) {
+    if table.dialect() == context.session.settings.semantics().dialect
+        || matches!(expr, Expr::Value(_))
+    {
         return Ok(Some(expr));
     }
     Ok(Some(Pin { dialect: Some(table.dialect()), zone: None }.wrap(expr)))
@@ -84,9 +126,10 @@ pub(super) fn fill_values(
 ) -> Result<(), SqlErrors> {
     let table = &table.for_insert();
     let columns: Vec<_> = written_columns(table, insert).into_iter().map(str::to_owned).collect();
+    let may_be_short = context.is_postgres() && insert.columns.is_empty();
     let SetExpr::Values(values) = &mut *insert.source.body else { return Ok(()) };
     for row in &mut values.rows {
-        if row.content.is_empty() {
+        if row.content.is_empty() || (may_be_short && row.content.len() < columns.len()) {
             row.content.resize(columns.len(), Expr::Identifier(Ident::new("DEFAULT")));
         }
         for (index, value) in row.content.iter_mut().enumerate() {

@@ -28,6 +28,7 @@ use super::desugar::literal::rewrite_literal;
 use super::desugar::{frame, json, tuples};
 use super::flink_functions::refuse_function;
 use super::names::{column_of_relation, of_merged};
+use super::postgres::take_resolved_mark;
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
 use crate::parse::interval;
@@ -80,7 +81,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        if self.depth == 0 {
+        if self.depth == 0 && !take_resolved_mark(query) {
             self.resolver.query(query, Some(self.scope));
         }
         self.depth += 1;

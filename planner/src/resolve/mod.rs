@@ -4,33 +4,39 @@
 //! gives names their declared spelling, inlines SQL functions and rewrites syntax that DataFusion
 //! cannot bind. Names that it cannot check are left for binding to report.
 
+mod cte;
 mod defaults;
 mod desugar;
 mod expanded_size;
 mod expression;
 mod flink_functions;
+mod kind;
 mod names;
 mod output;
 mod pattern;
+mod postgres;
 mod relation;
 mod scope;
+mod select;
 mod star;
 mod system;
+mod table_function;
 mod unsupported;
 
 use std::collections::BTreeSet;
 
-use arrow::datatypes::Schema;
-use sqlparser::ast::{
-    Cte, Distinct, Expr, GroupByExpr, Ident, OrderBy, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, Values, Visit, VisitMut,
-};
+use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_core::postgres::label::Label;
+use sqlparser::ast::{Expr, Ident, OrderBy, Query, SetExpr, Values, Visit, VisitMut};
 
-pub(crate) use self::defaults::{default_of, fill_default, parse_default, written_columns};
+pub(crate) use self::defaults::{
+    default_of, fill_default, parse_constraint, resolve_check, resolve_default, written_columns,
+};
 pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
-use self::desugar::{frame, using, window};
+pub(crate) use self::kind::labelled_field;
+pub(crate) use self::postgres::Target;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::infer;
 use crate::session::QueryContext;
@@ -48,24 +54,57 @@ use scope::{Columns, OutputColumn, RelationScope, Scope};
 /// # Errors
 /// All unknown and ambiguous names.
 pub(crate) fn resolve_query(context: QueryContext<'_>, query: &Query) -> Result<Query, SqlErrors> {
-    let mut resolver = Resolver::over(context, query);
-    let mut node = query.clone();
-    resolver.query(&mut node, None);
+    resolve_assigned(context, query, &[])
+}
+
+/// Resolves a query whose rows a client or a new table gets, and also returns their labels.
+///
+/// # Errors
+/// All unknown and ambiguous names.
+pub(crate) fn resolve_result(
+    context: QueryContext<'_>,
+    query: &Query,
+) -> Result<(Query, Vec<Label>), SqlErrors> {
+    let (mut resolver, mut node) = (Resolver::over(context, query), query.clone());
+    let columns = resolver.query(&mut node, None);
+    let label = |column: OutputColumn| Label {
+        name: column.repeated_name.filter(|_| context.is_postgres()),
+        element: column
+            .kind
+            .labelled()
+            .filter(|_| context.is_postgres() || column.kind.is_logical()),
+    };
+    let labels = columns.list.into_iter().filter(|_| !columns.open).map(label).collect();
+    resolver.finish((node, labels))
+}
+
+/// Resolves a query whose columns are assigned to `targets`.
+///
+/// # Errors
+/// All unknown and ambiguous names.
+pub(crate) fn resolve_assigned(
+    context: QueryContext<'_>,
+    query: &Query,
+    targets: &[Option<Target>],
+) -> Result<Query, SqlErrors> {
+    let (mut resolver, mut node) = (Resolver::over(context, query), query.clone());
+    resolver.assigned_query(&mut node, targets, None);
     resolver.finish(node)
 }
 
 /// Resolves a query that may contain parameters. It does not look for unsupported syntax, so the
-/// result must not be run.
+/// result must not be run. Also returns the parameters whose types need a label.
 ///
 /// # Errors
 /// All unknown and ambiguous names.
 pub(crate) fn resolve_with_parameters(
     context: QueryContext<'_>,
     query: &Query,
-) -> Result<Query, SqlErrors> {
+) -> Result<(Query, Vec<Field>), SqlErrors> {
     let (mut resolver, mut node) = (Resolver::new(context), query.clone());
     resolver.query(&mut node, None);
-    resolver.finish(node)
+    let parameters = std::mem::take(&mut resolver.parameters);
+    resolver.finish((node, parameters))
 }
 
 /// Resolves the names of an INSERT: its table, its columns and its query.
@@ -83,7 +122,15 @@ pub(crate) fn resolve_insert(
     if let Some(table) = table {
         defaults::fill_values(context, table, &mut node)?;
     }
-    resolver.query(&mut node.source, None);
+    let written = table.map(|table| table.for_insert());
+    let targets = written.iter().flat_map(|table| {
+        let column = |name| table.columns.iter().find(|column| column.name == name);
+        written_columns(table, &node)
+            .into_iter()
+            .map(move |name| Some(Target::of(table, column(name)?)))
+    });
+    let targets: Vec<_> = targets.collect();
+    resolver.assigned_query(&mut node.source, &targets, None);
     if let Some(table) = table {
         infer::note_written(&table.with_options(&node.options));
     }
@@ -111,11 +158,28 @@ pub(crate) fn resolve_expression(
     expr: &Expr,
     schema: &Schema,
 ) -> Result<Expr, SqlErrors> {
+    resolve_returned(context, expr, schema, &DataType::Null)
+}
+
+/// Like [`resolve_expression`], for the body of a function that returns this type.
+///
+/// # Errors
+/// All unknown and ambiguous names.
+pub(crate) fn resolve_returned(
+    context: QueryContext<'_>,
+    expr: &Expr,
+    schema: &Schema,
+    returned: &DataType,
+) -> Result<Expr, SqlErrors> {
     let mut resolver = Resolver { is_stored: true, ..Resolver::over(context, expr) };
     let mut node = expr.clone();
     let columns = Columns::of_schema(schema);
     let scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
-    resolver.expressions(&mut node, &scope);
+    let kind = resolver.translate(&mut node, &scope);
+    if context.is_postgres() && returned.is_integer() && kind.is_number() {
+        resolver.convert(&mut node, &kind, &kind::Kind::of_arrow(returned));
+    }
+    resolver.names(&mut node, &scope);
     resolver.finish(node)
 }
 
@@ -132,6 +196,10 @@ struct Resolver<'a> {
     is_stored: bool,
     /// Whether the expression is in DEFINE or MEASURES.
     is_in_pattern: bool,
+    /// Whether the expression is an argument of a JSON function, which takes whole rows.
+    takes_rows: bool,
+    /// The parameters whose types need a label, named as in `$1`.
+    parameters: Vec<Field>,
 }
 
 impl<'a> Resolver<'a> {
@@ -143,6 +211,8 @@ impl<'a> Resolver<'a> {
             view_depth: 0,
             is_stored: false,
             is_in_pattern: false,
+            takes_rows: false,
+            parameters: Vec::new(),
         }
     }
 
@@ -217,6 +287,16 @@ impl<'a> Resolver<'a> {
 
     /// Resolves a query and returns its columns.
     fn query(&mut self, query: &mut Query, outer: Option<&Scope<'_>>) -> Columns {
+        self.assigned_query(query, &[], outer)
+    }
+
+    /// Resolves a query, and converts its columns for `targets`.
+    fn assigned_query(
+        &mut self,
+        query: &mut Query,
+        targets: &[Option<Target>],
+        outer: Option<&Scope<'_>>,
+    ) -> Columns {
         let outside = self.ctes.len();
         if let Some(with) = &mut query.with {
             for cte in &mut with.cte_tables {
@@ -229,21 +309,20 @@ impl<'a> Resolver<'a> {
             }
         }
         output::fetch_as_limit(query);
+        self.translate_clauses(query);
         let order_by = query.order_by.as_mut();
-        let columns = self.set_expr(&mut query.body, order_by, outer);
+        let columns = match &mut *query.body {
+            SetExpr::Values(values) => {
+                let columns = self.values(values, targets, outer);
+                self.order_by(order_by, columns)
+            }
+            body => self.set_expr(body, order_by, outer),
+        };
+        if !targets.is_empty() {
+            self.assign_columns(query, &columns, targets);
+        }
         self.ctes.truncate(outside);
         columns
-    }
-
-    fn cte(&mut self, cte: &mut Cte, recursive: bool, outer: Option<&Scope<'_>>) {
-        let inside = self.ctes.len();
-        if recursive {
-            self.ctes.push((cte.alias.name.value.clone(), Columns::open()));
-        }
-        let columns = self.query(&mut cte.query, outer);
-        self.ctes.truncate(inside);
-        let columns = self.aliased(None, columns, Some(&cte.alias)).columns;
-        self.ctes.push((cte.alias.name.value.clone(), columns));
     }
 
     fn set_expr(
@@ -259,17 +338,13 @@ impl<'a> Resolver<'a> {
                 self.order_by(order_by, columns)
             }
             SetExpr::SetOperation { left, right, .. } => {
-                let columns = self.set_expr(left, None, outer);
-                self.set_expr(right, None, outer);
+                let mut columns = self.set_expr(left, None, outer);
+                let others = self.set_expr(right, None, outer);
+                self.unify_sides([left, right], &mut columns, &others);
                 self.order_by(order_by, columns)
             }
             SetExpr::Values(values) => {
-                let width = values.rows.first().map_or(0, |row| row.content.len());
-                self.row_lengths(values, width);
-                self.expressions(values, &Scope { outer, ..Scope::default() });
-                let columns = (1..=width)
-                    .map(|index| OutputColumn { name: format!("column{index}"), data_type: None });
-                let columns = Columns { list: columns.collect(), open: false };
+                let columns = self.values(values, &[], outer);
                 self.order_by(order_by, columns)
             }
             SetExpr::Table(_)
@@ -278,6 +353,24 @@ impl<'a> Resolver<'a> {
             | SetExpr::Delete(_)
             | SetExpr::Merge(_) => Columns::open(),
         }
+    }
+
+    fn values(
+        &mut self,
+        values: &mut Values,
+        targets: &[Option<Target>],
+        outer: Option<&Scope<'_>>,
+    ) -> Columns {
+        let width = values.rows.first().map_or(0, |row| row.content.len());
+        self.row_lengths(values, width);
+        let scope = Scope { outer, ..Scope::default() };
+        let kinds = self.translate_values(values, targets, &scope);
+        self.names(values, &scope);
+        let column = |(index, kind)| OutputColumn {
+            kind,
+            ..OutputColumn::named(format!("column{index}"), None)
+        };
+        Columns { list: (1..=width).zip(kinds).map(column).collect(), open: false }
     }
 
     /// Reports the first row of VALUES whose length differs from that of the first row.
@@ -299,122 +392,14 @@ impl<'a> Resolver<'a> {
         scope.relations.remove(0).columns
     }
 
-    fn select(
-        &mut self,
-        select: &mut Select,
-        mut order_by: Option<&mut OrderBy>,
-        outer: Option<&Scope<'_>>,
-    ) -> Columns {
-        self.errors.extend(window::expand(select, order_by.as_deref_mut()));
-        let mut scope = Scope { outer, ..Scope::default() };
-        for table in &mut select.from {
-            let shown = self.table_with_joins(table, &mut scope);
-            scope.shown.extend(shown);
-        }
-        let items = std::mem::take(&mut select.projection);
-        select.projection =
-            items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
-        let mut columns = Columns::default();
-        let mut starts = Vec::with_capacity(select.projection.len());
-        for item in &mut select.projection {
-            starts.push(columns.list.len());
-            self.select_item(item, &scope, &mut columns);
-        }
-        output::name_apart(&mut select.projection, &starts, &mut columns);
-        self.expressions(&mut select.selection, &scope);
-        self.reject_aggregates(&select.selection, "WHERE");
-        self.expressions(&mut select.lateral_views, &scope);
-        scope.aliases = columns;
-        self.expressions(&mut select.distinct, &scope);
-        if let GroupByExpr::Expressions(..) = &select.group_by {
-            self.expressions(&mut select.group_by, &scope);
-            self.reject_aggregates(&select.group_by, "GROUP BY");
-        }
-        self.expressions(&mut select.having, &scope);
-        for window in &mut select.named_window {
-            self.errors.extend(frame::of_named(window).err());
-        }
-        self.expressions(&mut select.named_window, &scope);
-        self.expressions(&mut select.qualify, &scope);
-        self.expressions(&mut select.sort_by, &scope);
-        if let Some(order_by) = order_by {
-            scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
-            self.expressions(order_by, &scope);
-            if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
-                output::order_by_selected(&select.projection, order_by);
-            }
-        }
-        scope.aliases
-    }
-
-    fn select_item(&mut self, item: &mut SelectItem, scope: &Scope<'_>, columns: &mut Columns) {
-        match item {
-            SelectItem::UnnamedExpr(expr) => {
-                let text = match &*expr {
-                    // A key of FULL JOIN … USING becomes a call.
-                    Expr::Identifier(name) if let Some(column) = scope.find(&name.value).one() => {
-                        column.name.clone()
-                    }
-                    other => output::written(other),
-                };
-                let data_type = self.typed_expression(expr, scope);
-                // A field access is named after the field, and other expressions after their SQL.
-                let alias = match &*expr {
-                    Expr::Identifier(_) => None,
-                    Expr::CompoundIdentifier(_) => output::field_name(expr, scope),
-                    _ => Some(text),
-                };
-                let name = match (&alias, &*expr) {
-                    (Some(alias), _) => alias.clone(),
-                    (None, Expr::Identifier(name)) => name.value.clone(),
-                    (None, Expr::CompoundIdentifier(names)) => {
-                        names.last().map_or_else(String::new, |name| name.value.clone())
-                    }
-                    (None, other) => other.to_string(),
-                };
-                columns.list.push(OutputColumn { name, data_type });
-                if let Some(alias) = alias {
-                    let (expr, alias) = (expr.clone(), Ident::with_quote('`', alias));
-                    *item = SelectItem::ExprWithAlias { expr, alias };
-                }
-            }
-            SelectItem::Wildcard(star) if !scope.keys.is_empty() => {
-                self.errors.push(using::unsupported_using(star.wildcard_token.0.span));
-            }
-            SelectItem::ExprWithAlias { expr, alias } => {
-                let data_type = self.typed_expression(expr, scope);
-                columns.list.push(OutputColumn { name: alias.value.clone(), data_type });
-            }
-            SelectItem::ExprWithAliases { expr, aliases } => {
-                self.expressions(expr, scope);
-                let names = aliases.iter().map(|alias| alias.value.clone());
-                columns.list.extend(names.map(|name| OutputColumn { name, data_type: None }));
-            }
-            SelectItem::Wildcard(_) => {
-                for relation in &scope.relations {
-                    columns.extend(&relation.columns);
-                }
-            }
-            SelectItem::QualifiedWildcard(kind, _) => {
-                let found = match kind {
-                    SelectItemQualifiedWildcardKind::ObjectName(name) => {
-                        self.qualified_wildcard(name, scope)
-                    }
-                    SelectItemQualifiedWildcardKind::Expr(expr) => {
-                        self.expressions(expr, scope);
-                        None
-                    }
-                };
-                match found {
-                    Some(found) => columns.extend(found),
-                    None => columns.open = true,
-                }
-            }
-        }
-    }
-
-    /// Resolves the expressions anywhere in a part of a statement.
+    /// Translates and resolves the expressions anywhere in a part of a statement.
     fn expressions<T: VisitMut>(&mut self, node: &mut T, scope: &Scope<'_>) {
+        self.translate_all(node, scope);
+        self.names(node, scope);
+    }
+
+    /// Resolves expressions that are translated already.
+    fn names<T: VisitMut>(&mut self, node: &mut T, scope: &Scope<'_>) {
         let _ = visit_mut(node, &mut ExpressionVisitor::new(self, scope));
     }
 

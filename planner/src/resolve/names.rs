@@ -29,7 +29,7 @@ pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
 }
 
 impl Resolver<'_> {
-    /// Resolves an expression, and returns its type if it is a column or a field.
+    /// Resolves a translated expression, and returns its type if it is a column or a field.
     pub(super) fn typed_expression(
         &mut self,
         expr: &mut Expr,
@@ -46,7 +46,7 @@ impl Resolver<'_> {
             }
             Expr::CompoundIdentifier(_) => self.compound_identifier(expr, scope),
             _ => {
-                self.expressions(expr, scope);
+                self.names(expr, scope);
                 None
             }
         }

@@ -51,7 +51,7 @@ pub(super) fn name_apart(items: &mut [SelectItem], starts: &[usize], columns: &m
         items[item.unwrap_or_default()] = SelectItem::ExprWithAlias { expr, alias };
         taken.insert(name.clone());
         seen.insert(name.clone());
-        column.name = name;
+        column.repeated_name = Some(std::mem::replace(&mut column.name, name));
     }
 }
 

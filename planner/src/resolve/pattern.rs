@@ -35,19 +35,26 @@ impl Resolver<'_> {
                 Expr::CompoundIdentifier(names) => names.last(),
                 _ => None,
             };
-            columns.list.extend(name.map(|it| OutputColumn { name: it.value.clone(), data_type }));
+            columns.list.extend(name.map(|it| OutputColumn::named(it.value.clone(), data_type)));
         }
 
         // Each variable qualifies all columns. A bare name finds the input first.
         let rows = input.relations.first().map_or_else(Columns::open, |it| it.columns.clone());
-        let variable = |name| RelationScope { qualifier: Some(name), columns: rows.clone() };
+        let variable = |name| RelationScope {
+            qualifier: Some(name),
+            columns: rows.clone(),
+            is_function: false,
+        };
         let relations = variables_of(pattern).into_iter().map(variable).collect();
         let variables = Scope { relations, ..Scope::default() };
         let scope = Scope { outer: Some(&variables), ..input };
         let was_in_pattern = std::mem::replace(&mut self.is_in_pattern, true);
         for measure in measures {
-            let data_type = self.typed_expression(&mut measure.expr, &scope);
-            columns.list.push(OutputColumn { name: measure.alias.value.clone(), data_type });
+            columns.list.push(self.output_column(
+                &mut measure.expr,
+                measure.alias.value.clone(),
+                &scope,
+            ));
         }
         for symbol in symbols {
             self.expressions(&mut symbol.definition, &scope);

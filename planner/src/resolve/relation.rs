@@ -2,26 +2,22 @@
 
 use arrow::datatypes::DataType;
 use sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
-    JoinOperator, ObjectName, ObjectNamePart, Query, Spanned, TableAlias, TableAliasColumnDef,
-    TableFactor, TableVersion, TableWithJoins,
+    Expr, Ident, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, Query, Spanned,
+    TableAlias, TableAliasColumnDef, TableFactor, TableVersion, TableWithJoins,
 };
 use sqlparser::tokenizer::Span;
 
 use super::desugar::using;
-use super::expression::WINDOW_FUNCTIONS;
 use super::flink_functions::refuse_table_function;
-use super::scope::{Columns, OutputColumn, RelationScope, Scope};
+use super::scope::{Columns, RelationScope, Scope};
 use super::star::{self, StarColumn};
+use super::table_function::window_function;
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
-use crate::parse::PARTITION;
+use crate::session::QueryContext;
 use crate::table_options::check_hint;
 use crate::{hint, infer};
-
-/// Columns that windowing table functions add.
-const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
 
 impl Resolver<'_> {
     /// Resolves a table and its joins, and returns the columns that `*` expands to.
@@ -77,6 +73,8 @@ impl Resolver<'_> {
         scope: &mut Scope<'_>,
     ) -> Vec<StarColumn> {
         let span = factor.span();
+        let returned = self.function_in_from(factor, scope);
+        let is_function = returned.is_some();
         let is_refused = refuse_table_function(factor).is_some();
         let is_pattern = matches!(factor, TableFactor::MatchRecognize { .. });
         let matches = if is_pattern { self.match_recognize(factor) } else { Columns::open() };
@@ -118,7 +116,7 @@ impl Resolver<'_> {
             TableFactor::UNNEST { array_exprs, alias, .. } => {
                 let types = array_exprs.iter_mut().map(|it| self.typed_expression(it, scope));
                 name_elements(&types.collect::<Vec<_>>(), alias);
-                (None, Columns::open(), alias)
+                (None, returned.unwrap_or_else(Columns::open), alias)
             }
             TableFactor::MatchRecognize { alias, .. } => (None, matches, alias),
             TableFactor::Pivot { table, alias, .. } | TableFactor::Unpivot { table, alias, .. } => {
@@ -134,8 +132,24 @@ impl Resolver<'_> {
             | TableFactor::XmlTable { .. }
             | TableFactor::SemanticView { .. } => (None, Columns::open(), &mut None),
         };
+        let columns = self.settled(columns, alias.as_mut());
         let relation = self.aliased(qualifier, columns, alias.as_ref());
-        self.add_to_scope(relation, scope, span)
+        self.add_to_scope(RelationScope { is_function, ..relation }, scope, span)
+    }
+
+    /// Prepares the columns of a query or a table for an enclosing query, and completes their alias.
+    fn settled(&self, mut columns: Columns, alias: Option<&mut TableAlias>) -> Columns {
+        for column in &mut columns.list {
+            (column.kind, column.repeated_name) =
+                (std::mem::take(&mut column.kind).settled(), None);
+        }
+        if let Some(alias) = alias.filter(|it| self.is_postgres() && !it.columns.is_empty()) {
+            // The other columns keep their names.
+            let others =
+                columns.names().skip(alias.columns.len()).map(|name| Ident::with_quote('`', name));
+            alias.columns.extend(others.map(|name| TableAliasColumnDef { name, data_type: None }));
+        }
+        columns
     }
 
     fn add_to_scope(
@@ -164,7 +178,7 @@ impl Resolver<'_> {
         alias: Option<&TableAlias>,
     ) -> RelationScope {
         let Some(alias) = alias else {
-            return RelationScope { qualifier, columns };
+            return RelationScope { qualifier, columns, is_function: false };
         };
         let (has, names) = (columns.list.len(), alias.columns.len());
         if names > 0 && names != has && !columns.open {
@@ -175,6 +189,7 @@ impl Resolver<'_> {
         RelationScope {
             qualifier: Some(alias.name.value.clone()),
             columns: columns.renamed(alias.columns.iter().map(|column| &column.name)),
+            is_function: false,
         }
     }
 
@@ -226,13 +241,13 @@ impl Resolver<'_> {
         Columns::of_schema(&table.schema())
     }
 
-    fn no_relation(&mut self, name: &str, span: Span) {
+    pub(super) fn no_relation(&mut self, name: &str, span: Span) {
         let message = format!("there is no table or view '{name}'");
         self.errors.push(SqlError::at(SqlErrorCode::UnknownTable, span, message));
     }
 
     /// Resolves a relation's name in place, checks its hints, and returns its columns.
-    fn relation(&mut self, name: &mut Ident, hints: &mut [Expr]) -> Columns {
+    pub(super) fn relation(&mut self, name: &mut Ident, hints: &mut [Expr]) -> Columns {
         let session = self.context.session;
         let found = session.relation(&name.value);
         if let Some((cte, columns)) = self.common(&name.value, found) {
@@ -279,7 +294,7 @@ impl Resolver<'_> {
 
     fn relation_columns(&mut self, relation: &Relation) -> Columns {
         match relation {
-            Relation::Table(table) => Columns::of_schema(&table.schema()),
+            Relation::Table(table) => Columns::of_table(table),
             Relation::View(view) => self.view_columns(view),
         }
     }
@@ -290,7 +305,13 @@ impl Resolver<'_> {
         if self.view_depth >= MAX_VIEW_DEPTH || self.view_depth == 0 && is_too_large() {
             return Columns::open();
         }
-        let mut inner = Resolver::new(self.context);
+        let (session, outer) = (self.context.session, self.context.session.settings.semantics());
+        let semantics = view.pin().within(outer);
+        let pinned = (semantics != outer).then(|| session.with_semantics(semantics));
+        let mut inner = Resolver::new(QueryContext {
+            session: pinned.as_ref().unwrap_or(session),
+            ..self.context
+        });
         inner.view_depth = self.view_depth + 1;
         let mut query: Query = (*view.query).clone();
         let mut columns = inner.query(&mut query, None);
@@ -300,90 +321,6 @@ impl Resolver<'_> {
             }
         }
         columns
-    }
-
-    /// Resolves `TABLE(f(…))`.
-    fn table_function(&mut self, function: &mut Function) -> Columns {
-        let arguments = match &mut function.args {
-            FunctionArguments::List(list) => &mut list.args,
-            FunctionArguments::None | FunctionArguments::Subquery(_) => return Columns::open(),
-        };
-        if window_function(&function.name).is_some() {
-            return self.window_function(arguments);
-        }
-        let name = function.name.to_string();
-        let part = function.name.0.first().and_then(ObjectNamePart::as_ident);
-        let span = part.map_or_else(Span::empty, |ident| ident.span);
-        let message = format!("there is no table function '{name}'");
-        let error = SqlError::at(SqlErrorCode::UnknownFunction, span, message);
-        self.errors.push(error.with_suggestion(suggest(&name, WINDOW_FUNCTIONS.iter().copied())));
-        Columns::open()
-    }
-
-    /// Resolves the table argument of a windowing table function.
-    fn table_argument(&mut self, table: &mut Expr, hints: &mut [Expr]) -> Columns {
-        system::name_argument(table);
-        match table {
-            Expr::Identifier(name) => return self.relation(name, hints),
-            Expr::Subquery(query) => return self.query(query, None),
-            Expr::CompoundIdentifier(_) => self.no_relation(&table.to_string(), table.span()),
-            _ => {}
-        }
-        Columns::open()
-    }
-
-    /// Resolves the arguments of a windowing table function.
-    fn window_function(&mut self, arguments: &mut [FunctionArg]) -> Columns {
-        let mut columns = Columns::open();
-        for (index, argument) in arguments.iter_mut().enumerate() {
-            let (FunctionArg::Unnamed(argument) | FunctionArg::Named { arg: argument, .. }) =
-                argument
-            else {
-                continue;
-            };
-            let FunctionArgExpr::Expr(argument) = argument else { continue };
-            match argument {
-                Expr::Prefixed { value, .. } => {
-                    if let Some((table, keys)) = partitioned(value) {
-                        columns = self.table_argument(table, &mut []);
-                        for key in keys {
-                            if let Expr::Identifier(name) = key {
-                                self.descriptor(name, &columns);
-                            }
-                        }
-                    } else if let Some((table, hints)) = hint::parts_mut(value) {
-                        columns = self.table_argument(table, hints);
-                    }
-                }
-                Expr::Subquery(query) => columns = self.query(query, None),
-                Expr::Nested(inner) if matches!(**inner, Expr::Subquery(_)) => {
-                    if let Expr::Subquery(query) = &mut **inner {
-                        columns = self.query(query, None);
-                    }
-                }
-                Expr::Identifier(name) if index == 0 => columns = self.relation(name, &mut []),
-                Expr::Identifier(name) => self.descriptor(name, &columns),
-                Expr::Function(function) => {
-                    if let FunctionArguments::List(list) = &mut function.args
-                        && let [FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(name)))] =
-                            list.args.as_mut_slice()
-                    {
-                        self.descriptor(name, &columns);
-                    }
-                }
-                _ => {}
-            }
-        }
-        let windows =
-            WINDOW_COLUMNS.map(|name| OutputColumn { name: name.to_owned(), data_type: None });
-        columns.list.extend(windows);
-        columns
-    }
-
-    /// Resolves the time column of a windowing table function.
-    fn descriptor(&mut self, name: &mut Ident, columns: &Columns) {
-        let relation = RelationScope { columns: columns.clone(), ..RelationScope::default() };
-        self.identifier(name, &Scope::of(relation));
     }
 
     /// Finds the columns of `t.*`.
@@ -435,23 +372,6 @@ fn name_elements(types: &[Option<DataType>], alias: &mut Option<TableAlias>) {
         let column = |name| TableAliasColumnDef { name, data_type: None };
         alias.columns.extend(names.into_iter().map(column));
     }
-}
-
-/// Returns the table and the keys of `t PARTITION BY key, …`.
-fn partitioned(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])> {
-    match argument {
-        Expr::Prefixed { prefix, value } if prefix.value == PARTITION => match value.as_mut() {
-            Expr::Tuple(parts) => parts.split_first_mut(),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// Returns the name of a windowing table function.
-fn window_function(name: &ObjectName) -> Option<&'static str> {
-    let [ObjectNamePart::Identifier(ident)] = name.0.as_slice() else { return None };
-    WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }
 
 /// Returns the ON, USING or NATURAL constraint of a join.

@@ -3,7 +3,9 @@
 use arrow::datatypes::{DataType, Schema};
 use sqlparser::ast::Ident;
 
+use super::kind::Kind;
 use super::star::StarColumn;
+use crate::catalog::TableDefinition;
 
 /// A column of a relation or query.
 #[derive(Debug, Clone)]
@@ -11,6 +13,18 @@ pub(super) struct OutputColumn {
     pub(super) name: String,
     /// The type, where it is known before binding.
     pub(super) data_type: Option<DataType>,
+    pub(super) kind: Kind,
+    /// Whether it belongs to the enforced primary key of a table.
+    pub(super) is_key: bool,
+    /// The name that it had before it was made unique.
+    pub(super) repeated_name: Option<String>,
+}
+
+impl OutputColumn {
+    pub(super) fn named(name: String, data_type: Option<DataType>) -> Self {
+        let kind = data_type.as_ref().map_or(Kind::Other, Kind::of_arrow);
+        Self { name, data_type, kind, is_key: false, repeated_name: None }
+    }
 }
 
 /// The columns of a relation.
@@ -48,11 +62,19 @@ impl Columns {
     }
 
     pub(super) fn of_schema(schema: &Schema) -> Self {
-        let column = |field: &arrow::datatypes::FieldRef| OutputColumn {
-            name: field.name().clone(),
-            data_type: Some(field.data_type().clone()),
+        let column = |field: &arrow::datatypes::FieldRef| {
+            OutputColumn::named(field.name().clone(), Some(field.data_type().clone()))
         };
         Self { list: schema.fields().iter().map(column).collect(), open: false }
+    }
+
+    pub(super) fn of_table(table: &TableDefinition) -> Self {
+        let mut columns = Self::of_schema(&table.schema());
+        for (column, declared) in columns.list.iter_mut().zip(&table.columns) {
+            column.kind = Kind::of_column(&declared.declared, &declared.data_type);
+            column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name);
+        }
+        columns
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
@@ -60,7 +82,10 @@ impl Columns {
     }
 
     pub(super) fn extend(&mut self, other: &Self) {
-        self.list.extend(other.list.iter().cloned());
+        // The rows of a query need not be unique by the key of its table.
+        self.list.extend(
+            other.list.iter().map(|column| OutputColumn { is_key: false, ..column.clone() }),
+        );
         self.open |= other.open;
     }
 
@@ -69,7 +94,7 @@ impl Columns {
         for (index, name) in names.enumerate() {
             match self.list.get_mut(index) {
                 Some(column) => column.name.clone_from(&name.value),
-                None => self.list.push(OutputColumn { name: name.value.clone(), data_type: None }),
+                None => self.list.push(OutputColumn::named(name.value.clone(), None)),
             }
         }
         self
@@ -103,6 +128,8 @@ pub(super) struct RelationScope {
     /// The name by which its columns can be qualified.
     pub(super) qualifier: Option<String>,
     pub(super) columns: Columns,
+    /// Whether a function returns its rows. The name of one with a single column stands for that.
+    pub(super) is_function: bool,
 }
 
 /// The columns that an expression can name.
@@ -125,6 +152,42 @@ pub(super) struct Scope<'a> {
 impl Scope<'_> {
     pub(super) fn of(relation: RelationScope) -> Self {
         Self { relations: vec![relation], ..Self::default() }
+    }
+
+    /// Returns a scope in which any name may be a column.
+    pub(super) fn open() -> Self {
+        Self::of(RelationScope { columns: Columns::open(), ..RelationScope::default() })
+    }
+
+    /// Finds a column here or in an enclosing query. One of the input hides a selected one.
+    fn column(&self, qualifier: Option<&str>, name: &str) -> Option<&OutputColumn> {
+        self.chain().find_map(|scope| {
+            if let Some(qualifier) = qualifier {
+                return scope.relation(qualifier)?.columns.find(name).one();
+            }
+            let exact = scope.relations.iter().find_map(|relation| relation.columns.exact(name));
+            exact.or_else(|| scope.find(name).one())
+        })
+    }
+
+    pub(super) fn kind_of(&self, qualifier: Option<&str>, name: &str) -> Option<Kind> {
+        Some(self.column(qualifier, name)?.kind.clone().settled())
+    }
+
+    /// Returns the kind of `[relation.]column.field…`.
+    pub(super) fn path_kind(&self, names: &[Ident]) -> Kind {
+        let qualified =
+            names.get(1).and_then(|name| self.column(Some(&names[0].value), &name.value));
+        let (column, fields) = match qualified {
+            Some(column) => (Some(column), &names[2..]),
+            None => (self.column(None, &names[0].value), &names[1..]),
+        };
+        let field = |row: Option<DataType>, name: &Ident| match row? {
+            DataType::Struct(fields) => Some(super::names::find_field(&fields, &name.value)?.1),
+            _ => None,
+        };
+        let found = fields.iter().fold(column.and_then(|column| column.data_type.clone()), field);
+        found.as_ref().map_or(Kind::Other, Kind::of_arrow)
     }
 
     /// Finds a column by its bare name, in this scope only.

@@ -12,6 +12,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::flink_functions::refuse_table_function;
+use super::postgres::is_known;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::json::as_keywords;
 use crate::visit::visit;
@@ -126,7 +127,9 @@ impl Visitor for Refusals {
             self.add_with_help(query.span(), "INSERT, UPDATE or DELETE inside a query", help);
         }
         if !query.locks.is_empty() || query.for_clause.is_some() {
-            self.add(query.body.span(), "SELECT … FOR");
+            let help = "in the dialect postgres, a plain SELECT of one table can lock its rows, without \
+                        NOWAIT or SKIP LOCKED";
+            self.add_with_help(query.body.span(), "SELECT … FOR", help);
         }
         ControlFlow::Continue(())
     }
@@ -190,7 +193,7 @@ impl Visitor for Refusals {
             TableFactor::Derived { subquery, sample: Some(_), .. } => {
                 ("TABLESAMPLE", subquery.span())
             }
-            TableFactor::Function { lateral: true, name, .. } => {
+            TableFactor::Function { lateral: true, name, .. } if !is_known(&name.to_string()) => {
                 self.add(name.span(), &format!("LATERAL {name}"));
                 return ControlFlow::Continue(());
             }

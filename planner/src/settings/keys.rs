@@ -59,7 +59,7 @@ pub(super) const FIXED_DELAY: &str = "restart-strategy.fixed-delay.delay";
 pub(super) const MEMORY_BUDGET: &str = "state.memory-budget";
 pub(super) const RUNTIME_MODE: &str = "execution.runtime-mode";
 pub(super) const TIME_ZONE: &str = "table.local-time-zone";
-pub(super) const DIALECT: &str = "table.sql-dialect";
+pub(crate) const DIALECT: &str = "table.sql-dialect";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
 pub(super) const CDC_DUPLICATES: &str = "table.exec.source.cdc-events-duplicate";
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
@@ -70,6 +70,11 @@ pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
+pub(super) const TRANSACTION_IDLE_TIMEOUT: &str = "transaction.idle-timeout";
+pub(super) const ISOLATION: &str = "transaction.isolation";
+pub(super) const LOCK_TIMEOUT: &str = "transaction.lock-timeout";
+pub(super) const READ_ONLY: &str = "transaction.read-only";
+pub(super) const TRANSACTION_SIZE: &str = "transaction.size-limit";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
 pub(super) const KEYS: &[Key] = &[
@@ -366,8 +371,38 @@ pub(super) const KEYS: &[Key] = &[
     Key {
         name: DIALECT,
         default: "default",
-        kind: Kind::OneOf(&["default", "flink"]),
-        description: "meaning of SQL where PostgreSQL and Flink differ; default: PostgreSQL's",
+        kind: Kind::OneOf(&["default", "flink", "postgres"]),
+        description: "the meaning of SQL where Flink and PostgreSQL differ",
+    },
+    Key {
+        name: TRANSACTION_IDLE_TIMEOUT,
+        default: "10 min",
+        kind: Kind::Duration,
+        description: "a transaction that runs no statement for this long is rolled back; 0: never",
+    },
+    Key {
+        name: ISOLATION,
+        default: "read committed",
+        kind: Kind::OneOf(&["read committed", "repeatable read"]),
+        description: "isolation level of a transaction that names none",
+    },
+    Key {
+        name: LOCK_TIMEOUT,
+        default: "0 ms",
+        kind: Kind::Duration,
+        description: "maximum wait for a row that a transaction has locked; 0: no limit",
+    },
+    Key {
+        name: READ_ONLY,
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "refuse changes, except in a transaction that is READ WRITE",
+    },
+    Key {
+        name: TRANSACTION_SIZE,
+        default: "256 mb",
+        kind: Kind::Memory,
+        description: "memory for the uncommitted changes and the locks of a transaction",
     },
 ];
 

@@ -7,6 +7,7 @@ mod checkpoints;
 mod flink;
 mod keys;
 mod timeline;
+mod transaction;
 mod view;
 
 use std::collections::BTreeMap;
@@ -23,15 +24,16 @@ use sqlparser::tokenizer::Span;
 
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
-    CHECKPOINT_INTERVAL, DIALECT, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF,
-    KEYS, Key, Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
+    CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF, KEYS, Key,
+    Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
-pub(crate) use self::keys::{LATE_ROWS_TABLE, PARALLELISM_MAX};
+pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX};
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse};
 use crate::error::{SqlError, SqlErrorCode, suggest};
+use crate::transaction::{SETTING as OPEN_TRANSACTION, Transaction};
 
 /// The behaviour of arithmetic on overflow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,6 +106,10 @@ impl Settings {
         if let Some(outcome) = self.set_checkpoint_directory(key, value.trim()) {
             return outcome;
         }
+        if let Some(open) = (key == OPEN_TRANSACTION).then(|| Transaction::parse(value)).flatten() {
+            self.set_transaction(Some(&open));
+            return Ok(SetOutcome::Holds(String::new()));
+        }
         if let Some(accepted) = flink::accept(key, value) {
             return accepted.map(SetOutcome::MakesNoDifference);
         }
@@ -151,7 +157,7 @@ impl Settings {
 
     /// Restores the defaults of all settings.
     pub fn reset_all(&mut self) {
-        self.values.clear();
+        self.values.retain(|key, _| *key == OPEN_TRANSACTION);
     }
 
     /// Returns the value of a setting as a string.
@@ -225,12 +231,17 @@ impl Settings {
     /// Returns `table.sql-dialect`, `table.local-time-zone` and the version of SQL semantics.
     #[must_use]
     pub fn semantics(&self) -> Semantics {
-        let is_flink = self.value(DIALECT).eq_ignore_ascii_case(Dialect::Flink.name());
         Semantics {
-            dialect: if is_flink { Dialect::Flink } else { Dialect::Default },
+            dialect: Dialect::named(self.value(DIALECT)).unwrap_or_default(),
             zone: parse_zone(self.value(TIME_ZONE)).unwrap_or_default(),
             version: self.semantics_version,
         }
+    }
+
+    /// Returns whether statements are written in PostgreSQL's dialect.
+    #[doc(hidden)]
+    pub fn is_postgres(&self) -> bool {
+        Dialect::named(self.value(DIALECT)) == Some(Dialect::Postgres)
     }
 
     /// Sets everything that [`semantics`](Self::semantics) returns.

@@ -8,6 +8,7 @@ use super::keys::{
 };
 use super::timeline::READ_KEYS;
 use super::{InvalidSetting, Settings, TimelineUse};
+use crate::transaction::SETTING_PREFIX;
 
 impl Settings {
     /// Declares that the session plans the job of a materialized view.
@@ -44,6 +45,7 @@ impl Settings {
             !([NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
                 || (follows_slots && key == PARALLELISM)
                 || READ_KEYS.contains(&key)
+                || key.starts_with(SETTING_PREFIX)
                 || storage.contains_key(key))
         };
         let own = [

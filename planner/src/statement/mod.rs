@@ -14,7 +14,8 @@ pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
 #[doc(hidden)]
 pub use self::write::Write;
-pub(crate) use self::write::{OnConflict, Verb, is_default, is_plain_values};
+pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_values};
+use crate::transaction::TransactionCommand;
 use crate::user::UserCommand;
 
 /// Flink's name for the only catalog.
@@ -87,6 +88,9 @@ pub enum Statement {
     Table(Box<TableCommand>),
     /// A statement about materialized views.
     Materialized(Box<ViewCommand>),
+    /// A statement that controls transactions.
+    #[doc(hidden)]
+    Transaction(TransactionCommand),
 }
 
 /// A statement that fills, changes, maintains or exports a table.
@@ -117,6 +121,16 @@ pub enum TableCommand {
     /// UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
     #[doc(hidden)]
     Write(Box<Write>),
+    /// COMMENT ON.
+    #[doc(hidden)]
+    Comment {
+        /// The table or view.
+        relation: Ident,
+        /// The column, unless the comment is about the whole relation.
+        column: Option<Ident>,
+        /// The comment. `None` removes it.
+        text: Option<String>,
+    },
     /// COPY … TO.
     Copy {
         /// The query, which selects from the table in `COPY table TO`.

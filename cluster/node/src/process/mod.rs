@@ -96,6 +96,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
+        let dialect = access.postgres_dialect;
         let postgres = bind_public(access.postgres, &access).await?;
         let http = bind_public(access.http, &access).await?;
         let console_url = http.as_ref().and_then(|listener| console_url(listener, &access));
@@ -116,8 +117,8 @@ impl Node {
         };
         let http = http.map(|listener| HttpServer::start(listener, config));
         let masters = (leader, node.master_role.as_ref().map(MasterRole::current));
-        let postgres =
-            postgres.map(|it| PostgresServer::start(it, local, tls, masters, files, clock));
+        let postgres = postgres
+            .map(|it| PostgresServer::start_in(dialect, it, local, tls, masters, files, clock));
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
             Ok((postgres, http)) => node.public = PublicServers { postgres, http, console_url },
             Err(error) => {

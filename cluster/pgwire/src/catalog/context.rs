@@ -35,12 +35,22 @@ pub(super) struct Snapshot {
     pub(super) settings: Vec<(&'static str, String)>,
 }
 
+/// A new value of a setting.
+pub(crate) struct Assignment {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    /// Whether it ends with the transaction.
+    pub(crate) is_local: bool,
+}
+
 pub(super) struct Context {
     pub(super) objects: Objects,
     pub(super) users: Users,
     pub(super) user: String,
     pub(super) settings: Vec<(&'static str, String)>,
     pub(super) parameters: Vec<Value>,
+    /// The calls of `set_config`, which take effect after the query.
+    pub(super) assignments: RefCell<Vec<Assignment>>,
     depth: Cell<usize>,
     steps: Cell<usize>,
     bytes: Cell<usize>,
@@ -52,8 +62,20 @@ impl Context {
     pub(super) fn new(snapshot: Snapshot, parameters: Vec<Value>) -> Self {
         let Snapshot { objects, users, user, mut settings } = snapshot;
         settings.extend(LIMITS.map(|(name, value)| (name, value.to_owned())));
-        let (depth, steps, bytes, patterns, tables) = Default::default();
-        Self { objects, users, user, settings, parameters, depth, steps, bytes, patterns, tables }
+        let (assignments, depth, steps, bytes, patterns, tables) = Default::default();
+        Self {
+            objects,
+            users,
+            user,
+            settings,
+            parameters,
+            assignments,
+            depth,
+            steps,
+            bytes,
+            patterns,
+            tables,
+        }
     }
 
     /// Returns the rows of a table, which are built once.
@@ -76,7 +98,7 @@ impl Context {
         Ok(())
     }
 
-    /// Binds the next level of an expression or a query.
+    /// Binds or computes the next level of an expression or a query.
     pub(super) fn nested<T>(&self, bind: impl FnOnce() -> Result<T>) -> Result<T> {
         let depth = self.depth.get();
         if depth == DEPTH_MAX {
@@ -163,6 +185,8 @@ impl Context {
             (_, Base::RegType) => {
                 types::oid_of(text).ok_or_else(|| missing(SqlErrorCode::Type, "type"))?
             }
+            (_, Base::RegProc) => types::function_named(text)
+                .ok_or_else(|| missing(SqlErrorCode::UnknownFunction, "function"))?,
             (_, Base::RegNamespace) => {
                 let found = SCHEMAS.iter().find(|(_, name)| *name == text);
                 found.ok_or_else(|| missing(SqlErrorCode::UnknownTable, "schema"))?.0
@@ -186,6 +210,7 @@ impl Context {
             Datum::Int(oid) => match kind.base {
                 Base::RegClass => self.objects.name_of(*oid),
                 Base::RegType => types::format(*oid, -1),
+                Base::RegProc => types::function_name(*oid),
                 Base::RegNamespace => SCHEMAS.iter().find(|it| it.0 == *oid).map(|it| it.1.into()),
                 _ => None,
             }

@@ -89,10 +89,11 @@ pub(super) enum Base {
     Unknown,
     Bool,
     Text,
-    /// The ids that are shown as the name of a relation, a type or a schema.
+    /// The ids that are shown as the name of a relation, a type, a schema or a function.
     RegClass,
     RegType,
     RegNamespace,
+    RegProc,
     Int2,
     Int4,
     /// Also `oid`.
@@ -162,6 +163,7 @@ impl Kind {
             "regclass" => Base::RegClass,
             "regtype" => Base::RegType,
             "regnamespace" => Base::RegNamespace,
+            "regproc" => Base::RegProc,
             "int2vector" => return Some(Self { base: Base::Int2, shape: Shape::Vector }),
             "oidvector" => return Some(Self { base: Base::Int8, shape: Shape::Vector }),
             _ => return None,
@@ -200,6 +202,7 @@ impl fmt::Display for Kind {
             Base::RegClass => "regclass",
             Base::RegType => "regtype",
             Base::RegNamespace => "regnamespace",
+            Base::RegProc => "regproc",
             Base::Numbered => "record",
             other => other.sent_as(),
         };

@@ -3,7 +3,7 @@
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_sql_service::service::error::Result;
 
-use super::context::Context;
+use super::context::{Assignment, Context};
 use super::datum::{BOOL, Base, Datum, INT4, INT8, Kind, TEXT};
 use super::error::{bad_data, invalid, unsupported};
 use super::objects::{
@@ -57,7 +57,11 @@ static OF_CATALOG: &[Function] = &[
     function("user", &[], 0, TEXT, user),
     function("has_database_privilege", &[TEXT, TEXT], 2, BOOL, has_database_privilege),
     function("current_setting", &[TEXT, BOOL], 1, TEXT, current_setting),
+    function("set_config", &[TEXT, TEXT, BOOL], 3, TEXT, set_config),
+    function("pg_my_temp_schema", &[], 0, OID, |_| Ok(0.into())),
     function("pg_is_in_recovery", &[], 0, BOOL, |_| Ok(false.into())),
+    // Pools call it to reset a connection. There are no advisory locks.
+    function("pg_advisory_unlock_all", &[], 0, TEXT, |_| Ok("".into())),
     function("pg_encoding_to_char", &[INT4], 1, TEXT, |it| Ok(if it.int(0) == UTF8 { "UTF8" } else { "" }.into())),
     function("pg_get_userbyid", &[OID], 1, TEXT, role_name),
     function("quote_ident", &[TEXT], 1, TEXT, |it| Ok(quote(it.text(0)).into())),
@@ -98,8 +102,6 @@ static OF_STRINGS: &[Function] = &[
     function("rtrim", &[TEXT, TEXT], 1, TEXT, |it| Ok(it.text(0).trim_end_matches(it.trimmed()?).into())),
     function("substring", &[TEXT, INT4, INT4], 2, TEXT, substring),
     function("string_to_array", &[TEXT, TEXT], 2, TEXTS, string_to_array),
-    // A function is identified by its name.
-    function("regproc", &[TEXT], 1, TEXT, |it| Ok(it.text(0).trim_start_matches("pg_catalog.").into())),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static Function> {
@@ -178,6 +180,13 @@ fn current_setting(call: &Call<'_>) -> Result<Datum> {
         }
         value => Ok(value.into()),
     }
+}
+
+fn set_config(call: &Call<'_>) -> Result<Datum> {
+    call.context.hold(size_of::<Assignment>() + call.text(0).len() + call.text(1).len())?;
+    let (name, value) = (call.text(0).to_owned(), call.text(1).to_owned());
+    call.context.assignments.borrow_mut().push(Assignment { name, value, is_local: call.flag(2) });
+    Ok(call.text(1).into())
 }
 
 fn role_name(call: &Call<'_>) -> Result<Datum> {

@@ -30,7 +30,7 @@ use rainstorm_sql_service::service::session::Session;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use self::context::{Context, Snapshot};
+use self::context::{Assignment, Context, Snapshot};
 use self::objects::{INFORMATION_SCHEMA, Objects, PG_CATALOG};
 use self::roles::Users;
 use super::settings::Settings;
@@ -66,6 +66,20 @@ pub(super) fn answers(sql: &StatementText) -> bool {
     has_call && !has_from && sql.keyword(0) == Keyword::SELECT
 }
 
+/// Returns the numbers of the parameters that a query casts to `oid[]`. All others are text.
+pub(super) fn oid_arrays(sql: &StatementText) -> Vec<usize> {
+    let tokens: Vec<_> = sql.tokens().collect();
+    let number = |cast: &[&Token]| match cast {
+        [Token::Placeholder(name), Token::DoubleColon, to, Token::LBracket]
+            if tables::is_name(to, "oid") =>
+        {
+            name.strip_prefix('$')?.parse().ok()
+        }
+        _ => None,
+    };
+    tokens.windows(4).filter_map(number).collect()
+}
+
 /// Returns the columns of a query for which [`answers`] holds.
 pub(super) async fn describe(
     sql: &StatementText,
@@ -73,18 +87,18 @@ pub(super) async fn describe(
     session: &mut Session,
     settings: &Settings,
 ) -> Result<Columns> {
-    evaluate(sql, values, session, settings, query::describe).await.map(|rows| columns_of(&rows))
+    evaluate(sql, values, session, settings, query::describe).await.map(|it| columns_of(&it.0))
 }
 
-/// Runs a query for which [`answers`] holds.
+/// Runs a query for which [`answers`] holds. The caller makes the assignments.
 pub(super) async fn execute(
     sql: &StatementText,
     values: &[Value],
     session: &mut Session,
     settings: &Settings,
-) -> Result<Execution> {
-    let rows = evaluate(sql, values, session, settings, query::run).await?;
-    Ok(Execution::of_rows(columns_of(&rows), rows))
+) -> Result<(Execution, Vec<Assignment>)> {
+    let (rows, assignments) = evaluate(sql, values, session, settings, query::run).await?;
+    Ok((Execution::of_rows(columns_of(&rows), rows), assignments))
 }
 
 async fn evaluate(
@@ -93,7 +107,7 @@ async fn evaluate(
     session: &mut Session,
     settings: &Settings,
     action: fn(&str, &Context) -> Result<RecordBatch>,
-) -> Result<RecordBatch> {
+) -> Result<(RecordBatch, Vec<Assignment>)> {
     // Drivers ask for the version, the schema and types when they connect, which needs no objects.
     let needs_objects = sql.tokens().any(|token| match token {
         Token::Word(word) => {
@@ -108,7 +122,11 @@ async fn evaluate(
     let users = if needs_users { roles::users(session, &user).await? } else { Users::new() };
     let snapshot = Snapshot { objects, users, user, settings: settings.all(session) };
     let (text, values) = (sql.text().to_owned(), values.to_vec());
-    planning_threads::on_thread(move || action(&text, &Context::new(snapshot, values))).await?
+    planning_threads::on_thread(move || {
+        let context = Context::new(snapshot, values);
+        Ok((action(&text, &context)?, context.assignments.take()))
+    })
+    .await?
 }
 
 fn columns_of(rows: &RecordBatch) -> Columns {

@@ -141,12 +141,16 @@ impl Object {
     /// Converts a row of `rainstorm.relations`.
     fn of_row(rows: &ArrayRef, row: usize) -> Option<Self> {
         let (columns, key) = (list(rows, "columns", row)?, list(rows, "primary_key", row)?);
-        let defaults = list(rows, "column_defaults", row);
-        let default = |index| {
-            let defaults = defaults.as_ref().filter(|it| index < it.len() && it.is_valid(index))?;
-            array_value_to_string(defaults, index).ok()
+        let (defaults, types) =
+            (list(rows, "column_defaults", row), list(rows, "column_types", row));
+        let element = |texts: &Option<ArrayRef>, index| {
+            let texts = texts.as_ref().filter(|it| index < it.len() && it.is_valid(index))?;
+            array_value_to_string(texts, index).ok()
         };
-        let columns = (0..columns.len()).map(|at| Attribute::of_row(&columns, at, default(at)));
+        let columns = (0..columns.len()).map(|at| {
+            let declared = element(&types, at).unwrap_or_default();
+            Attribute::of_row(&columns, at, &declared, element(&defaults, at))
+        });
         let key = (0..key.len()).map(|index| array_value_to_string(&key, index).ok());
         Some(Self {
             oid: 0,
@@ -227,14 +231,19 @@ impl Object {
 }
 
 impl Attribute {
-    fn of_row(columns: &ArrayRef, row: usize, default: Option<String>) -> Option<Self> {
+    fn of_row(
+        columns: &ArrayRef,
+        row: usize,
+        declared: &str,
+        default: Option<String>,
+    ) -> Option<Self> {
         // Only the name of a nested type can fail to parse, because it contains names of fields.
         let parsed = string(columns, "arrow_type", row)?.parse();
         let data_type = parsed.unwrap_or(DataType::Struct(arrow::datatypes::Fields::empty()));
         Some(Self {
             name: string(columns, "name", row)?,
-            type_oid: Type::of_arrow(&data_type).oid().into(),
-            modifier: Type::modifier(&data_type).into(),
+            type_oid: Type::of_column(declared, &data_type).oid().into(),
+            modifier: Type::of_arrow(&data_type).modifier(&data_type).into(),
             is_nullable: flag(columns, "is_nullable", row)?,
             default,
             comment: string(columns, "comment", row),

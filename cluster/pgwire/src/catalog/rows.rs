@@ -202,11 +202,13 @@ fn descriptions(object: &Object) -> impl Iterator<Item = Vec<Datum>> {
 }
 
 fn type_and_array(of: &PgType) -> [Vec<Datum>; 2] {
-    let (name, collation) = (of.name, of.collation());
-    let input = format!("{name}in");
+    let row = |leading: Vec<Datum>, oid| {
+        let functions = types::functions_of(oid).map(Datum::from).collect();
+        [leading, datums![of.collation()], functions, datums![","]].concat()
+    };
     [
-        datums![of.oid, name, of.size, of.category, 0, of.array_oid, input, collation, ","],
-        datums![of.array_oid, format!("_{name}"), -1, "A", of.oid, 0, "array_in", collation, ","],
+        row(datums![of.oid, of.name, of.size, of.category, 0, of.array_oid], of.oid),
+        row(datums![of.array_oid, format!("_{}", of.name), -1, "A", of.oid, 0], types::ANY_ARRAY),
     ]
 }
 

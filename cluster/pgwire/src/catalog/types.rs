@@ -4,6 +4,11 @@ const NUMERIC: i64 = 1700;
 /// The id of the database's collation.
 pub(super) const DEFAULT_COLLATION: i64 = 100;
 
+/// The id of the type whose functions convert every array.
+pub(super) const ANY_ARRAY: i64 = 2277;
+/// The endings of the functions that convert a type's values from and to text and binary.
+const CONVERSIONS: [&str; 4] = ["in", "out", "recv", "send"];
+
 /// A type, and the type of its arrays.
 pub(super) struct PgType {
     pub(super) oid: i64,
@@ -26,7 +31,7 @@ const fn of(
     PgType { oid, array_oid, name, sql, size, category }
 }
 
-pub(super) static ALL: [PgType; 19] = [
+pub(super) static ALL: [PgType; 21] = [
     of([16, 1000], "bool", "boolean", 1, "B"),
     of([17, 1001], "bytea", "bytea", -1, "U"),
     of([19, 1003], "name", "name", 64, "S"),
@@ -46,6 +51,8 @@ pub(super) static ALL: [PgType; 19] = [
     of([1184, 1185], "timestamptz", "timestamp with time zone", 8, "D"),
     of([1186, 1187], "interval", "interval", 16, "T"),
     of([NUMERIC, 1231], "numeric", "numeric", -1, "N"),
+    of([2950, 2951], "uuid", "uuid", 16, "U"),
+    of([3802, 3807], "jsonb", "jsonb", -1, "U"),
 ];
 
 impl PgType {
@@ -75,6 +82,29 @@ pub(super) fn oid_of(name: &str) -> Option<i64> {
     };
     let found = ALL.iter().find(|it| it.name == wanted || it.sql == wanted)?;
     Some(if element.is_some() { found.array_oid } else { found.oid })
+}
+
+/// Returns the ids of a type's [`CONVERSIONS`].
+pub(super) fn functions_of(oid: i64) -> impl Iterator<Item = i64> {
+    (0..4).map(move |index| 4 * oid + index)
+}
+
+/// Returns the name of one of [`functions_of`], by which some drivers recognize a type.
+pub(super) fn function_name(function: i64) -> Option<String> {
+    let ending = CONVERSIONS.get(usize::try_from(function % 4).ok()?)?;
+    if function / 4 == ANY_ARRAY {
+        return Some(format!("array_{ending}"));
+    }
+    let PgType { name, category, .. } = ALL.iter().find(|it| it.oid == function / 4)?;
+    let is_separated =
+        matches!(*category, "D" | "T") || matches!(*name, "json" | "jsonb" | "numeric" | "uuid");
+    Some(format!("{name}{}{ending}", if is_separated { "_" } else { "" }))
+}
+
+pub(super) fn function_named(name: &str) -> Option<i64> {
+    let name = name.trim_start_matches("pg_catalog.");
+    let mut all = ALL.iter().map(|it| it.oid).chain([ANY_ARRAY]).flat_map(functions_of);
+    all.find(|function| function_name(*function).as_deref() == Some(name))
 }
 
 /// Returns the precision and the scale in the modifier of a decimal.

@@ -18,10 +18,13 @@ use tokio::task::block_in_place;
 use super::super::value::to_json;
 use super::super::wire::{Writer, violation};
 use super::Format;
+use super::binary::{self, Next};
 use super::layout::{Layout, style_of};
 use super::records::{Fields, NOT_CLOSED, NOT_UTF8, Records};
 use super::staged::Staged;
+use super::target::Column;
 use super::target::{TableColumns, Target};
+use crate::value::{Type, binary_text};
 
 /// How much data is converted at a time. Less JSON than this is sent as a part of the statement.
 const PART_BYTES: usize = 1 << 20;
@@ -61,7 +64,8 @@ impl Import {
         let target = Target::resolve(named, session).await;
         let target = target.map_err(|error| StatementError { position: None, ..error })?;
         let width = target.columns.len();
-        out.send(&CopyInResponse::new(0, width as i16, vec![0; width]))?;
+        let code = i16::from(format.is_binary);
+        out.send(&CopyInResponse::new(code as i8, width as i16, vec![code; width]))?;
         out.flush().await?;
         let (format, data) = (format.clone(), Vec::new());
         Ok(Self {
@@ -166,6 +170,9 @@ impl Import {
 
     /// Converts the data to JSON lines. Unless it `is_complete`, its last record stays.
     fn convert(&mut self, is_complete: bool) -> Result<String> {
+        if self.format.is_binary {
+            return self.convert_binary(is_complete);
+        }
         self.prepare(is_complete)?;
         let whole_lines =
             memchr::memrchr(self.layout.line_end(), &self.data).map_or(0, |end| end + 1);
@@ -192,6 +199,71 @@ impl Import {
             rows.push('\n');
             (self.line, converted) = (records.line, length - records.unread_bytes());
         }
+        self.advance(converted).map(|()| rows)
+    }
+
+    /// Converts data in the binary format, in which a row counts as a line. Its header and its end
+    /// marker stay in the data.
+    fn convert_binary(&mut self, is_complete: bool) -> Result<String> {
+        let width = self.target.columns.len();
+        self.layout.places = (0..width).map(Some).collect();
+        let types: Vec<_> = self
+            .target
+            .columns
+            .iter()
+            .map(|it| Type::of_column(&it.declared, &it.data_type))
+            .collect();
+        let malformed = |line, reason: &str| {
+            StatementError::new(
+                sql_state::BAD_COPY_FORMAT,
+                format!("{}: {reason}", self.target.place(line)),
+            )
+        };
+        let (mut rest, mut rows, mut line) = (&self.data[..], String::new(), self.line);
+        let header = binary::skip_header(&mut rest).unwrap_or(Err("the header is incomplete"));
+        header.map_err(|reason| malformed(line, reason))?;
+        let start = self.data.len() - rest.len();
+        let mut converted = start;
+        loop {
+            let fields = match binary::next(&mut rest, width)
+                .transpose()
+                .map_err(|it| malformed(line, it))?
+            {
+                Some(Next::Row(fields)) => fields,
+                Some(Next::End) if !rest.is_empty() => {
+                    return Err(malformed(line, "data follows the end marker"));
+                }
+                None if is_complete && converted < self.data.len() => {
+                    return Err(malformed(line, "the data ends within a row"));
+                }
+                Some(Next::End) | None => break,
+            };
+            let text = |((bytes, of), column): ((Option<&[u8]>, &Type), &Column)| {
+                bytes
+                    .map(|bytes| {
+                        binary_text(*of, bytes).ok_or_else(|| {
+                            let message = format!(
+                                "{}, column {}: invalid binary value of type {of}",
+                                self.target.place(line),
+                                column.name
+                            );
+                            StatementError::new(sql_state::INVALID_BINARY, message)
+                        })
+                    })
+                    .transpose()
+            };
+            let fields = fields.into_iter().zip(&types).zip(&self.target.columns).map(text);
+            self.write_object(&fields.collect::<Result<_>>()?, line, &mut rows)?;
+            rows.push('\n');
+            (line, converted) = (line + 1, self.data.len() - rest.len());
+        }
+        (self.count, self.line) = (line as u64 - 1, line);
+        self.data.drain(start..converted);
+        self.advance(0).map(|()| rows)
+    }
+
+    /// Drops the data that has been converted, and checks the length of the rest.
+    fn advance(&mut self, converted: usize) -> Result<()> {
         self.data.drain(..converted);
         self.due_bytes = self.data.len() + PART_BYTES;
         if self.data.len() > RECORD_BYTES_MAX {
@@ -200,7 +272,7 @@ impl Import {
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
                 .with_hint("nothing was written; check that its quotes are closed"));
         }
-        Ok(rows)
+        Ok(())
     }
 
     /// Returns whether the data is CSV with a header and several fields, as a spreadsheet saves it.

@@ -1,10 +1,12 @@
-//! COPY between a client and the server, in PostgreSQL's text and CSV formats.
+//! COPY between a client and the server, in PostgreSQL's text, CSV and binary formats.
 //!
 //! - `output`: COPY … TO STDOUT
 //! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` converts
+//! - `binary`: the rows of the binary format
 //! - `layout`: what the beginning of that data says about its header and its fields
 //! - `staged`: the file that holds the rows of a large COPY … FROM STDIN
 
+mod binary;
 mod input;
 mod layout;
 mod output;
@@ -25,6 +27,8 @@ pub(super) use self::target::TableColumns;
 pub(super) struct Format {
     /// CSV, or else PostgreSQL's text format.
     pub(super) is_csv: bool,
+    /// The binary format, which has no other options.
+    pub(super) is_binary: bool,
     /// `None` if the statement does not say.
     pub(super) has_header: Option<bool>,
     /// The encoding of the client's data, if the statement names another than UTF-8.
@@ -50,7 +54,9 @@ impl Format {
     /// Refuses options with which a line would be ambiguous.
     pub(super) fn checked(self) -> Result<Self> {
         let (delimiter, null) = (self.delimiter(), self.null().as_bytes());
-        let reason = if !self.is_csv && self.quote.or(self.escape).is_some() {
+        let reason = if self.is_binary && self != (Self { is_binary: true, ..Self::default() }) {
+            "FORMAT binary takes no other option"
+        } else if !self.is_csv && self.quote.or(self.escape).is_some() {
             "QUOTE and ESCAPE need FORMAT csv"
         } else if delimiter.is_ascii_alphanumeric() || b"\\.".contains(&delimiter) {
             "DELIMITER cannot be a letter, a digit, a period or a backslash"

@@ -7,15 +7,18 @@ use rainstorm_sql_service::service::error::Result;
 use super::super::cursor::{Cursor, Layout};
 use super::super::wire::Writer;
 use super::Format;
+use super::binary::{END, SIGNATURE};
 
 /// Sends all rows, and returns their number.
 pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) -> Result<u64> {
-    let columns = cursor.columns.clone();
-    let (layout, width) = (Layout::new(&columns, &[])?, columns.schema.fields().len());
-    out.send(&CopyOutResponse::new(0, width as i16, vec![0; width]))?;
+    let (columns, code) = (cursor.columns.clone(), i16::from(format.is_binary));
+    let (layout, width) = (Layout::new(&columns, &[code])?, columns.schema.fields().len());
+    out.send(&CopyOutResponse::new(code as i8, width as i16, vec![code; width]))?;
+    // As in PostgreSQL, it is a part of the first message.
+    let mut header = [SIGNATURE, &[0; 8]].concat();
     if format.has_header == Some(true) {
         format.send_line(width, out, |index, value| {
-            value.put_slice(columns.schema.field(index).name().as_bytes());
+            value.put_slice(crate::value::shown_name(columns.schema.field(index)).as_bytes());
             true
         });
     }
@@ -23,12 +26,25 @@ pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) 
     while let Some(rows) = cursor.next_rows(u64::MAX, out).await? {
         let encoders = layout.encoders(&rows, &columns)?;
         for row in 0..rows.num_rows() {
-            format.send_line(width, out, |index, value| encoders[index].write(row, value));
+            if format.is_binary {
+                out.send_with(b'd', |data| {
+                    data.extend(header.drain(..));
+                    data.put_i16(width as i16);
+                    for encoder in &encoders {
+                        encoder.write_field(row, data);
+                    }
+                });
+            } else {
+                format.send_line(width, out, |index, value| encoders[index].write(row, value));
+            }
             if out.is_full() {
                 out.flush().await?;
             }
         }
         sent += rows.num_rows() as u64;
+    }
+    if format.is_binary {
+        out.send_with(b'd', |data| data.extend(header.into_iter().chain(END.to_be_bytes())));
     }
     out.send(&CopyDone::new())?;
     Ok(sent)

@@ -51,7 +51,7 @@ impl Target {
         let insert = statement(&format!("INSERT INTO {table} ({names}) VALUES ({values})"))?;
         let mut types = session.parameter_types(&insert).await?;
         let writable = (1..).zip(described).filter_map(|(number, column)| {
-            Some(Column { data_type: types.remove(&number)?, ..column })
+            Some(Column { data_type: types.remove(&number)?.data_type().clone(), ..column })
         });
         let all = Self { table, columns: writable.collect(), is_listed: false };
         if all.columns.is_empty() {
@@ -127,9 +127,11 @@ fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
         declared: types.as_string::<i32>().value(row).to_owned(),
         data_type: DataType::Null,
         is_nullable: nullable.as_boolean().value(row),
-        has_default: extras
-            .iter()
-            .any(|it| it.as_string::<i32>().value(row).starts_with("DEFAULT ")),
+        has_default: extras.iter().any(|it| {
+            ["DEFAULT ", "GENERATED "]
+                .iter()
+                .any(|word| it.as_string::<i32>().value(row).starts_with(word))
+        }),
     };
     Ok((0..rows.num_rows()).map(column).collect())
 }

@@ -3,20 +3,38 @@
 use bytes::Buf as _;
 use rainstorm_planner::prepared::{Value, ValueType};
 
+use rainstorm_engine::postgres::array;
+use rainstorm_engine::postgres::uuid::canonical_uuid;
+
 use super::time::{self, DAY, EPOCH_DAYS};
+use super::{JSONB, JSONB_VERSION, OID, Scalar, UUID};
 use super::{Type, numeric};
 
 /// Returns the value of a parameter, or `None` if the bytes are malformed.
 pub(crate) fn decode(of: Type, bytes: Option<&[u8]>, is_binary: bool) -> Option<Value> {
     let (kind, Some(bytes)) = (of.element.kind, bytes) else { return Some(of.null()) };
     Some(match (of.is_array, is_binary) {
-        (false, true) => Value::Scalar(kind, Some(from_binary(kind, bytes)?)),
+        (false, true) => Value::Scalar(kind, Some(from_binary(of.element, bytes)?)),
         (false, false) => Value::Scalar(kind, Some(from_text(kind, str::from_utf8(bytes).ok()?)?)),
-        (true, true) => Value::Array(kind, Some(array_from_binary(kind, bytes)?)),
+        (true, true) => Value::Array(kind, Some(array_from_binary(of.element, bytes)?)),
         (true, false) => {
             Value::Array(kind, Some(array_from_text(kind, str::from_utf8(bytes).ok()?)?))
         }
     })
+}
+
+/// Converts a value from its binary form to its text, or returns `None` if it is malformed.
+pub(crate) fn binary_text(of: Type, bytes: &[u8]) -> Option<String> {
+    let text = |value: String| {
+        if of.element.kind == ValueType::Bytes { format!("\\x{value}") } else { value }
+    };
+    if !of.is_array {
+        return from_binary(of.element, bytes).map(text);
+    }
+    let elements = array_from_binary(of.element, bytes)?.into_iter().map(|element| {
+        element.map(text).map_or_else(|| "NULL".to_owned(), |it| array::quoted(&it).unwrap_or(it))
+    });
+    Some(format!("{{{}}}", elements.collect::<Vec<_>>().join(",")))
 }
 
 pub(super) fn from_text(kind: ValueType, text: &str) -> Option<String> {
@@ -56,11 +74,17 @@ fn interval_in_words(text: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-fn from_binary(kind: ValueType, bytes: &[u8]) -> Option<String> {
+fn from_binary(of: Scalar, bytes: &[u8]) -> Option<String> {
+    let kind = of.kind;
     let int = || bytes.try_into().ok().map(i32::from_be_bytes);
     let long = || bytes.try_into().ok().map(i64::from_be_bytes);
     let mut text = String::new();
     match kind {
+        _ if of == UUID => text = canonical_uuid(&hex::encode(bytes))?,
+        _ if of == OID => text = int()?.cast_unsigned().to_string(),
+        _ if of == JSONB => {
+            text.push_str(str::from_utf8(bytes.strip_prefix(&[JSONB_VERSION])?).ok()?);
+        }
         ValueType::Unknown | ValueType::String => text.push_str(str::from_utf8(bytes).ok()?),
         ValueType::Boolean => text = (u8::from_be_bytes(bytes.try_into().ok()?) != 0).to_string(),
         ValueType::SmallInt => text = i16::from_be_bytes(bytes.try_into().ok()?).to_string(),
@@ -89,7 +113,7 @@ fn from_binary(kind: ValueType, bytes: &[u8]) -> Option<String> {
     Some(text)
 }
 
-fn array_from_binary(kind: ValueType, mut bytes: &[u8]) -> Option<Vec<Option<String>>> {
+fn array_from_binary(of: Scalar, mut bytes: &[u8]) -> Option<Vec<Option<String>>> {
     let mut int = || bytes.try_get_i32().ok();
     let (dimensions, _has_nulls, _oid) = (int()?, int()?, int()?);
     let (length, _first_index) = match dimensions {
@@ -101,44 +125,16 @@ fn array_from_binary(kind: ValueType, mut bytes: &[u8]) -> Option<Vec<Option<Str
     for _ in 0..length {
         elements.push(match bytes.try_get_i32().ok()? {
             -1 => None,
-            size => Some(from_binary(kind, bytes.split_off(..usize::try_from(size).ok()?)?)?),
+            size => Some(from_binary(of, bytes.split_off(..usize::try_from(size).ok()?)?)?),
         });
     }
     bytes.is_empty().then_some(elements)
 }
 
 pub(super) fn array_from_text(kind: ValueType, text: &str) -> Option<Vec<Option<String>>> {
-    let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
-    let mut elements = Vec::new();
-    while !rest.is_empty() {
-        if !elements.is_empty() {
-            rest = rest.strip_prefix(',')?.trim_start();
-        }
-        let element = if let Some(quoted) = rest.strip_prefix('"') {
-            let (mut characters, mut element) = (quoted.chars(), String::new());
-            loop {
-                match characters.next()? {
-                    '"' => break,
-                    '\\' => element.push(characters.next()?),
-                    character => element.push(character),
-                }
-            }
-            rest = characters.as_str().trim_start();
-            Some(element)
-        } else {
-            let plain;
-            (plain, rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
-            if plain.is_empty() || plain.contains(['{', '}', '"', '\\']) {
-                return None;
-            }
-            Some(plain.trim_end().to_owned()).filter(|plain| !plain.eq_ignore_ascii_case("NULL"))
-        };
-        elements.push(match element {
-            Some(element) => Some(from_text(kind, &element)?),
-            None => None,
-        });
-    }
-    Some(elements)
+    let element =
+        |text: Option<String>| text.map_or(Some(None), |it| from_text(kind, &it).map(Some));
+    array::parse(text)?.into_iter().map(element).collect()
 }
 
 #[cfg(test)]
@@ -168,7 +164,7 @@ mod tests {
             let bytes: Vec<u8> =
                 (0..length).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect();
             for element in SCALARS {
-                let of = Type { element, is_array: random.random() };
+                let of = Type { element, is_array: random.random(), is_trimmed: false };
                 decoded += usize::from(decode(of, Some(&bytes), random.random()).is_some());
             }
         }

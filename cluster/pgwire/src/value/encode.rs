@@ -13,6 +13,8 @@ use arrow::datatypes::{
 use bytes::{BufMut as _, BytesMut};
 use rainstorm_engine::format::json_text;
 use rainstorm_engine::function::{intervals_in_days, shown_in_zone};
+use rainstorm_engine::postgres::array;
+use rainstorm_engine::postgres::number::{without_trailing_zeros, write_float};
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::prepared::ValueType;
 use rainstorm_sql_service::service::error::{Result, StatementError};
@@ -20,7 +22,7 @@ use rainstorm_sql_service::sql_state;
 
 use super::super::wire::with_length;
 use super::time::{self, DAY, EPOCH_DAYS, SECOND};
-use super::{JSON, Type, numeric};
+use super::{JSONB, JSONB_VERSION, Type, UUID, numeric};
 
 /// Writes the value of a row that is not NULL.
 type Writer = Box<dyn Fn(usize, &mut BytesMut) + Send + Sync>;
@@ -36,7 +38,15 @@ impl Encoder {
     pub(crate) fn new(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Self> {
         let writer = match of.element.kind {
             _ if of.is_array => arrays(values, of, is_binary, zone)?,
-            _ if of.element == JSON => strings(json(values, zone)?),
+            _ if values.data_type().is_nested() => strings(json(values, zone)?),
+            _ if of.element == UUID && is_binary => uuids(values)?,
+            _ if of.element == JSONB && is_binary => {
+                let text = strings(as_strings(values)?);
+                Box::new(move |row, out: &mut BytesMut| {
+                    out.put_u8(JSONB_VERSION);
+                    text(row, out);
+                })
+            }
             ValueType::Boolean => booleans(values, is_binary)?,
             ValueType::SmallInt | ValueType::Int | ValueType::BigInt => {
                 let size = of.element.size as usize;
@@ -44,18 +54,13 @@ impl Encoder {
                 either::<Int64Type>(values, is_binary, write_binary, |it, out| write!(out, "{it}"))?
             }
             ValueType::Float => {
-                either::<Float32Type>(values, is_binary, |it, out| out.put_f32(it), float)?
+                either::<Float32Type>(values, is_binary, |it, out| out.put_f32(it), write_float)?
             }
             ValueType::Double => {
-                either::<Float64Type>(values, is_binary, |it, out| out.put_f64(it), float)?
+                either::<Float64Type>(values, is_binary, |it, out| out.put_f64(it), write_float)?
             }
-            ValueType::Decimal if is_binary => {
-                let digits = as_strings(values)?;
-                Box::new(move |row, out: &mut BytesMut| numeric::encode(digits.value(row), out))
-            }
-            ValueType::Decimal | ValueType::String | ValueType::Unknown => {
-                strings(as_strings(values)?)
-            }
+            ValueType::Decimal => decimals(values, of.is_trimmed, is_binary)?,
+            ValueType::String | ValueType::Unknown => strings(as_strings(values)?),
             ValueType::Bytes => bytes(values, is_binary)?,
             ValueType::Date => dates(values, is_binary)?,
             ValueType::Time => {
@@ -132,16 +137,28 @@ fn booleans(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
     Ok(Box::new(move |row, out| out.put_u8(forms[usize::from(values.value(row))])))
 }
 
-fn float<F: Into<f64> + Copy + fmt::Display + fmt::LowerExp>(
-    value: F,
-    out: &mut BytesMut,
-) -> fmt::Result {
-    match value.into() {
-        f64::INFINITY => out.write_str("Infinity"),
-        f64::NEG_INFINITY => out.write_str("-Infinity"),
-        wide if wide == 0.0 || (1e-4..1e15).contains(&wide.abs()) => write!(out, "{value}"),
-        _ => write!(out, "{value:e}"),
-    }
+fn decimals(values: &ArrayRef, is_trimmed: bool, is_binary: bool) -> Result<Writer> {
+    let values = as_strings(values)?;
+    Ok(Box::new(move |row, out| {
+        let digits = values.value(row);
+        let digits = if is_trimmed { without_trailing_zeros(digits) } else { digits };
+        if is_binary { numeric::encode(digits, out) } else { out.put_slice(digits.as_bytes()) }
+    }))
+}
+
+fn uuids(values: &ArrayRef) -> Result<Writer> {
+    let bytes = |text: &str| {
+        hex::decode(text.replace('-', "")).ok().filter(|bytes| bytes.len() == 16).ok_or_else(|| {
+            StatementError::new(
+                sql_state::INVALID_TEXT,
+                format!("'{text:.100}' is not a valid UUID"),
+            )
+        })
+    };
+    let values = as_strings(values)?;
+    let values =
+        values.iter().map(|text| text.map_or(Ok(Vec::new()), bytes)).collect::<Result<Vec<_>>>()?;
+    Ok(Box::new(move |row, out| out.put_slice(&values[row])))
 }
 
 fn bytes(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
@@ -287,17 +304,9 @@ fn write_array_text(elements: &Encoder, range: std::ops::Range<usize>, out: &mut
             out.put_slice(b"NULL");
             continue;
         }
-        let is_special = |byte: &u8| *byte <= b' ' || b"{},\"\\".contains(byte);
-        let text = &out[start..];
-        if text.is_empty() || text.eq_ignore_ascii_case(b"NULL") || text.iter().any(is_special) {
-            let text = text.to_vec();
+        if let Some(quoted) = str::from_utf8(&out[start..]).ok().and_then(array::quoted) {
             out.truncate(start);
-            out.put_u8(b'"');
-            for byte in text {
-                out.put_bytes(b'\\', usize::from(matches!(byte, b'"' | b'\\')));
-                out.put_u8(byte);
-            }
-            out.put_u8(b'"');
+            out.put_slice(quoted.as_bytes());
         }
     }
     out.put_u8(b'}');

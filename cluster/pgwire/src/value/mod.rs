@@ -4,15 +4,16 @@ mod decode;
 mod encode;
 mod json;
 mod numeric;
-mod time;
 
 use std::fmt;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
+use rainstorm_engine::postgres::label::{Label, LabelledType};
+use rainstorm_engine::postgres::time;
 use rainstorm_planner::prepared::{Value, ValueType};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 
-pub(super) use self::decode::decode;
+pub(super) use self::decode::{binary_text, decode};
 pub(super) use self::encode::Encoder;
 pub(super) use self::json::to_json;
 use super::wire::violation;
@@ -36,11 +37,15 @@ const BOOL: Scalar = scalar("boolean", [16, 1000], 1, ValueType::Boolean);
 const INT2: Scalar = scalar("smallint", [21, 1005], 2, ValueType::SmallInt);
 const INT4: Scalar = scalar("integer", [23, 1007], 4, ValueType::Int);
 const INT8: Scalar = scalar("bigint", [20, 1016], 8, ValueType::BigInt);
+const OID: Scalar = scalar("oid", [26, 1028], 4, ValueType::BigInt);
 const FLOAT4: Scalar = scalar("real", [700, 1021], 4, ValueType::Float);
 const FLOAT8: Scalar = scalar("double precision", [701, 1022], 8, ValueType::Double);
 const NUMERIC: Scalar = scalar("numeric", [1700, 1231], -1, ValueType::Decimal);
 const TEXT: Scalar = scalar("text", [25, 1009], -1, ValueType::String);
 const JSON: Scalar = scalar("json", [114, 199], -1, ValueType::String);
+const JSONB: Scalar = scalar("jsonb", [3802, 3807], -1, ValueType::String);
+const UUID: Scalar = scalar("uuid", [2950, 2951], 16, ValueType::String);
+const VARCHAR: Scalar = scalar("varchar", [1043, 1015], -1, ValueType::String);
 const BYTEA: Scalar = scalar("bytea", [17, 1001], -1, ValueType::Bytes);
 const DATE: Scalar = scalar("date", [1082, 1182], 4, ValueType::Date);
 const TIME: Scalar = scalar("time", [1083, 1183], 8, ValueType::Time);
@@ -48,12 +53,18 @@ const TIMESTAMP: Scalar = scalar("timestamp", [1114, 1115], 8, ValueType::Timest
 const TIMESTAMPTZ: Scalar = scalar("timestamptz", [1184, 1185], 8, ValueType::Instant);
 const INTERVAL: Scalar = scalar("interval", [1186, 1187], 16, ValueType::Interval);
 
+/// The key in the metadata of a field whose integers are sent as `oid`.
+pub(super) const IS_OID: &str = "postgres.oid";
+/// The byte before the text in the binary form of `jsonb`.
+const JSONB_VERSION: u8 = 1;
+
 /// The types that a parameter may have.
-const SCALARS: [Scalar; 18] = [
+const SCALARS: [Scalar; 21] = [
     BOOL,
     INT2,
     INT4,
     INT8,
+    OID,
     FLOAT4,
     FLOAT8,
     NUMERIC,
@@ -65,7 +76,9 @@ const SCALARS: [Scalar; 18] = [
     TIMESTAMP,
     TIMESTAMPTZ,
     INTERVAL,
-    scalar("varchar", [1043, 1015], -1, ValueType::String),
+    JSONB,
+    UUID,
+    VARCHAR,
     scalar("char", [1042, 1014], -1, ValueType::String),
     scalar("name", [19, 1003], -1, ValueType::String),
 ];
@@ -77,12 +90,19 @@ const OPEN_OIDS: [u32; 2] = [0, 705];
 pub(crate) struct Type {
     element: Scalar,
     is_array: bool,
+    /// Whether a decimal is sent without trailing zeros.
+    is_trimmed: bool,
 }
 
 impl Type {
     /// The type of a parameter that nothing determines. Clients see it as text.
-    pub(super) const UNKNOWN: Self =
-        Self { element: Scalar { kind: ValueType::Unknown, ..TEXT }, is_array: false };
+    pub(super) const UNKNOWN: Self = Self {
+        element: Scalar { kind: ValueType::Unknown, ..TEXT },
+        is_array: false,
+        is_trimmed: false,
+    };
+
+    pub(super) const OIDS: Self = Self { element: OID, is_array: true, is_trimmed: false };
 
     pub(super) fn of_oid(oid: u32) -> Result<Self> {
         if OPEN_OIDS.contains(&oid) {
@@ -93,7 +113,7 @@ impl Type {
             StatementError::unsupported(&format!("a parameter of the type with id {oid}"))
                 .with_hint("send it as a string")
         })?;
-        Ok(Self { element, is_array: element.array_oid == oid })
+        Ok(Self { element, is_array: element.array_oid == oid, is_trimmed: false })
     }
 
     /// Returns the type that holds values of an Arrow type. Rows, maps and arrays of nested values
@@ -126,7 +146,34 @@ impl Type {
             nested if nested.is_nested() => JSON,
             _ => TEXT,
         };
-        Self { element, is_array: false }
+        Self { element, is_array: false, is_trimmed: false }
+    }
+
+    /// Returns the type of a column of a table.
+    pub(super) fn of_column(declared: &str, data_type: &DataType) -> Self {
+        use LabelledType::{Json, Jsonb, Uuid};
+        let name = declared.trim_start_matches("ARRAY<").trim_end_matches('>');
+        let element = [Uuid, Json, Jsonb].into_iter().find(|known| known.name() == name);
+        Self::of_field(&Label { name: None, element }.attach(&Field::new(
+            "",
+            data_type.clone(),
+            true,
+        )))
+    }
+
+    /// Returns the type of a column of a result.
+    pub(super) fn of_field(field: &Field) -> Self {
+        let plain = Self::of_arrow(field.data_type());
+        let element = match (plain.element, Label::of(field).element) {
+            (NUMERIC, Some(LabelledType::Numeric)) => return Self { is_trimmed: true, ..plain },
+            (INT8, _) if field.metadata().contains_key(IS_OID) => OID,
+            (TEXT, Some(LabelledType::Uuid)) => UUID,
+            (TEXT, Some(LabelledType::Json)) => JSON,
+            (TEXT, Some(LabelledType::Jsonb)) => JSONB,
+            (TEXT, Some(LabelledType::Varchar)) => VARCHAR,
+            (element, _) => element,
+        };
+        Self { element, ..plain }
     }
 
     pub(super) fn oid(self) -> u32 {
@@ -138,10 +185,10 @@ impl Type {
     }
 
     /// Returns the modifier with which a client learns the precision and scale of a decimal.
-    pub(super) fn modifier(data_type: &DataType) -> i32 {
+    pub(super) fn modifier(self, data_type: &DataType) -> i32 {
         const HEADER_BYTES: i32 = 4;
         match *data_type {
-            DataType::Decimal128(precision, scale @ 0..) => {
+            DataType::Decimal128(precision, scale @ 0..) if !self.is_trimmed => {
                 (i32::from(precision) << 16 | i32::from(scale)) + HEADER_BYTES
             }
             _ => -1,
@@ -152,6 +199,8 @@ impl Type {
     pub(super) fn sample(self) -> Value {
         let kind = self.element.kind;
         let text = match kind {
+            _ if self.element == UUID => "00000000-0000-0000-0000-000000000001",
+            _ if [JSON, JSONB].contains(&self.element) => "{}",
             // It is also a unit for functions such as DATE_TRUNC.
             ValueType::Unknown | ValueType::String => "second",
             ValueType::Bytes => "01",
@@ -191,4 +240,9 @@ pub(super) fn is_binary(codes: &[i16], index: usize, count: usize) -> Result<boo
     } else {
         Err(violation(format!("invalid format code {code}")))
     }
+}
+
+/// Returns the name that a client sees for a column.
+pub(super) fn shown_name(field: &Field) -> String {
+    Label::of(field).name.unwrap_or_else(|| field.name().clone())
 }

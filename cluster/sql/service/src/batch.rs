@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arrow::datatypes::Schema;
 use futures::TryStreamExt;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
@@ -11,6 +12,7 @@ use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::postgres::label::Label;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Error, batch_query};
 use rainstorm_jobs::JobState;
@@ -95,7 +97,11 @@ impl BatchQueries {
         let (skipped_rows, notes) = (Arc::new(AtomicU64::new(0)), Arc::default());
         let rows = batch_query::run_noting(query, connectors, &skipped_rows, &notes, memory).await;
         let mut rows = rows.map_err(Error::of_query)?;
-        let schema = with_shown_zone(&rows.schema(), zone);
+        // The plan has the labels of the columns.
+        let planned = query.plan.schema().fields().iter().map(|field| Label::of(field));
+        let schema = rows.schema();
+        let fields = schema.fields().iter().zip(planned).map(|(field, label)| label.attach(field));
+        let schema = with_shown_zone(&Schema::new(fields.collect::<Vec<_>>()), zone);
         send(events, rows_started(&schema, None, true)?).await?;
         loop {
             let batch = rows.try_next().await;

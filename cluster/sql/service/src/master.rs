@@ -70,6 +70,8 @@ impl Master {
             lookups: LookupPlans::default(),
             inserts: script::write::values::InsertPlans::default(),
             key_locks: script::write::locks::KeyLocks::default(),
+            sequences: Arc::default(),
+            transactions: script::transaction::Transactions::default(),
             floors: Floors::default(),
             stopped_followers: StoppedFollowers::default(),
             purging: tokio::sync::Mutex::default(),

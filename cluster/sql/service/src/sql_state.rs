@@ -3,6 +3,7 @@
 use rainstorm_engine::ErrorKind;
 use rainstorm_planner::error::SqlErrorCode;
 
+pub const SUCCESS: &str = "00000";
 pub const WARNING: &str = "01000";
 pub const CONNECTION_FAILURE: &str = "08006";
 pub const RESOLUTION_UNKNOWN: &str = "08007";
@@ -10,6 +11,7 @@ pub const PROTOCOL_VIOLATION: &str = "08P01";
 pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
 pub const CARDINALITY_VIOLATION: &str = "21000";
 pub const DATA_EXCEPTION: &str = "22000";
+pub const OUT_OF_RANGE: &str = "22003";
 pub const INVALID_ENCODING: &str = "22021";
 pub const INVALID_PARAMETER_VALUE: &str = "22023";
 pub const INVALID_TEXT: &str = "22P02";
@@ -17,10 +19,16 @@ pub const INVALID_BINARY: &str = "22P03";
 pub const BAD_COPY_FORMAT: &str = "22P04";
 pub const NOT_NULL_VIOLATION: &str = "23502";
 pub const UNIQUE_VIOLATION: &str = "23505";
+pub const CHECK_VIOLATION: &str = "23514";
+pub const ACTIVE_TRANSACTION: &str = "25001";
+pub const IN_FAILED_TRANSACTION: &str = "25P02";
 pub const INVALID_STATEMENT_NAME: &str = "26000";
 pub const INVALID_AUTHORIZATION: &str = "28000";
 pub const INVALID_PASSWORD: &str = "28P01";
 pub const INVALID_CURSOR_NAME: &str = "34000";
+pub const INVALID_SAVEPOINT: &str = "3B001";
+pub const SERIALIZATION_FAILURE: &str = "40001";
+pub const DEADLOCK: &str = "40P01";
 pub const PERMISSION_DENIED: &str = "42501";
 pub const SYNTAX_ERROR: &str = "42601";
 pub const WRONG_OBJECT_TYPE: &str = "42809";
@@ -52,6 +60,10 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::Cancelled => QUERY_CANCELED,
         SqlErrorCode::PermissionDenied => PERMISSION_DENIED,
         SqlErrorCode::MissingValue => NOT_NULL_VIOLATION,
+        SqlErrorCode::GeneratedValue => "428C9",
+        SqlErrorCode::InvalidValue => INVALID_TEXT,
+        SqlErrorCode::ReadOnly => "25006",
+        SqlErrorCode::NoTransaction => "25P01",
         _ => "42000",
     }
 }

@@ -164,6 +164,7 @@ pub(crate) enum Command {
     #[command(after_help = DEMO_HELP)]
     #[command(mut_arg("data", |it| it.default_value("./rainstorm-demo")))]
     #[command(mut_arg("pg_listen", |it| it.default_value("127.0.0.1:0")))]
+    #[command(mut_arg("pg_dialect", |it| it.default_value("postgres")))]
     Demo(Local),
     /// Generate a secret cluster key and print it
     Key,

@@ -338,6 +338,10 @@ pub(crate) struct PublicListener {
     /// addresses require TLS and passwords
     #[arg(long, value_name = "ADDR:PORT")]
     pub(crate) pg_listen: Option<SocketAddr>,
+    /// The SQL dialect in which the sessions at --pg-listen start. Without it they start in
+    /// `default`, and get notices where PostgreSQL would differ
+    #[arg(long, value_name = "DIALECT", value_parser = ["default", "flink", "postgres"])]
+    pub(crate) pg_dialect: Option<String>,
     /// Address of the web console, the HTTP API and the command line of users (default: a free
     /// loopback port). Non-loopback addresses require TLS
     #[arg(long, value_name = "ADDR:PORT")]

@@ -120,6 +120,8 @@ async fn start_masters(
                 address.into_iter().flat_map(|at| [flag.into(), own(at).to_string().into()]),
             );
         }
+        let dialect = local.public.pg_dialect.iter();
+        arguments.extend(dialect.flat_map(|dialect| ["--pg-dialect".into(), dialect.into()]));
         arguments.extend(local.public.limits.flags());
         let hosts = local.public.allowed_hosts.iter();
         arguments.extend(hosts.flat_map(|host| ["--allowed-hosts".into(), host.into()]));

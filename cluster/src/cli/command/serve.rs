@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
+use rainstorm_engine::semantics::Dialect;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
@@ -106,6 +107,7 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
     };
     let mut access = context.access.clone();
     access.limits = public.limits.limits();
+    access.postgres_dialect = public.pg_dialect.as_deref().and_then(Dialect::named);
     Ok(access
         .with_postgres(public.pg_listen)
         .with_http(public.http_listen)

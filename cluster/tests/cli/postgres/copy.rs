@@ -1,15 +1,19 @@
 //! COPY from and to the client.
 
+use std::pin::pin;
+
 use bytes::Bytes;
-use futures::SinkExt as _;
+use futures::{SinkExt as _, TryStreamExt as _};
 use rainstorm_testing::pause;
+use tokio_postgres::binary_copy::{BinaryCopyInWriter, BinaryCopyOutStream};
+use tokio_postgres::types::Type;
 
 use super::raw::{Raw, message};
-use super::server::{Server as _, start};
+use super::server::{Server as _, start, start_postgres};
 use super::stored;
 
 /// Sends the data of a COPY in pieces that split its lines and characters.
-async fn copy_in(raw: &mut Raw, sql: &str, data: &[u8]) -> Vec<String> {
+pub(super) async fn copy_in(raw: &mut Raw, sql: &str, data: &[u8]) -> Vec<String> {
     let pieces = data.chunks(3 + data.len() / 100).flat_map(|piece| message(b'd', piece));
     raw.start(sql).await;
     raw.write(&pieces.chain(message(b'c', b"")).collect::<Vec<_>>()).await;
@@ -41,7 +45,8 @@ async fn each_format_reads_what_it_writes() {
         let sql = format!("COPY (SELECT * FROM t ORDER BY id) TO STDOUT {options}");
         assert_eq!(copy_out(&mut raw, &sql).await, data);
     }
-    for (options, state) in [("BINARY", "0A000"), ("QUOTE '|'", "22023"), ("NULL", "42601")] {
+    for (options, state) in [("BINARY HEADER", "22023"), ("QUOTE '|'", "22023"), ("NULL", "42601")]
+    {
         assert_eq!(raw.state(&format!("COPY t FROM STDIN {options}")).await, state);
     }
 }
@@ -64,6 +69,52 @@ async fn copy_takes_the_text_of_every_type() {
     copy_in(&mut raw, r#"COPY t ("z", I) FROM STDIN CSV"#, b"2024-01-01 12:00:00, 5").await;
     let rows = raw.rows("SELECT z, next, b FROM t WHERE i = 5").await;
     assert_eq!(rows, ["2024-01-01 12:00:00+01|6|∅"]);
+}
+
+#[tokio::test]
+async fn a_driver_copies_binary_rows_in_both_directions() {
+    let server = start_postgres().await;
+    let (client, mut raw) = (server.driver().await, server.raw().await);
+    raw.rows("CREATE TABLE t (id int, s text, tags text[], b bytea, f float)").await;
+    let types = [Type::INT4, Type::TEXT, Type::TEXT_ARRAY, Type::BYTEA, Type::FLOAT8];
+    let (text, tags, bytes) =
+        ("é\t\\N\n", vec![Some("a,\"b\""), None, Some("NULL")], vec![0_u8, 255]);
+    let sink = client.copy_in("COPY t FROM STDIN (FORMAT binary)").await.unwrap();
+    let mut writer = pin!(BinaryCopyInWriter::new(sink, &types));
+    // They exceed what is converted at once.
+    for id in 0..20_000 {
+        writer
+            .as_mut()
+            .write(&[&id, &(id > 0).then_some(text), &tags, &bytes, &0.1])
+            .await
+            .unwrap();
+    }
+    assert_eq!(writer.finish().await.unwrap(), 20_000);
+    assert_eq!(raw.rows("SELECT count(s), sum(id) FROM t").await, ["19999|199990000"]);
+
+    let stream =
+        client.copy_out("COPY (SELECT * FROM t WHERE id < 2 ORDER BY id) TO STDOUT BINARY");
+    let rows = BinaryCopyOutStream::new(stream.await.unwrap(), &types);
+    let rows: Vec<_> = rows.try_collect().await.unwrap();
+    assert_eq!(
+        rows.iter().map(|row| row.get(1)).collect::<Vec<Option<&str>>>(),
+        [None, Some(text)]
+    );
+    assert_eq!((rows[1].get(2), rows[1].get(3), rows[1].get(4)), (tags, bytes, 0.1));
+
+    let header = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
+    let row = b"\0\x01\0\0\0\x04\0\0\0\x07";
+    for (data, state) in [
+        (b"1\n".to_vec(), "22P04"),
+        ([&header[..], row, &row[..8]].concat(), "22P04"),
+        ([&header[..], row, b"\0\x02"].concat(), "22P04"),
+        ([&header[..], row, b"\0\x01\0\0\0\x01\x07"].concat(), "22P03"),
+        ([&header[..], row, b"\xff\xff", row].concat(), "22P04"),
+    ] {
+        let replies = copy_in(&mut raw, "COPY t (id) FROM STDIN BINARY", &data).await;
+        assert_eq!(replies[1], format!("error {state}"), "{:?}", raw.error);
+    }
+    assert_eq!(raw.rows("SELECT count(*) FROM t").await, ["20000"]);
 }
 
 #[tokio::test]

@@ -1,14 +1,18 @@
 //! The PostgreSQL protocol, through a driver and through raw messages.
 
 mod bad_input;
+mod constraints;
 mod copy;
+mod dialect;
 mod failover;
 mod fuzz;
 mod lookups;
+mod oracle;
 mod parameters;
 mod queries;
 mod raw;
 mod server;
+mod transactions;
 mod unbounded;
 mod values;
 

@@ -128,7 +128,10 @@ impl Raw {
                 self.error = fields(body);
                 format!("{} {}", self.error[&'S'].to_lowercase(), self.error[&'C'])
             }
-            b'N' => format!("warning {}", fields(body)[&'M']),
+            b'N' => {
+                let fields = fields(body);
+                format!("{} {}", fields[&'S'].to_lowercase(), fields[&'M'])
+            }
             b'T' => format!("columns {}", list(body, column)),
             b't' => format!("parameters {}", list(body, |body| body.get_u32().to_string())),
             b'D' => format!("row {}", list(body, value)),

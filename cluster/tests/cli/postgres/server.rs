@@ -6,8 +6,17 @@ use tokio_postgres::{Client, NoTls};
 use super::raw::Raw;
 use crate::program;
 
-/// Starts a cluster with one worker.
+/// Starts a cluster with one worker, whose port has the default dialect and sends no notices.
 pub(super) async fn start(flags: &[&str]) -> Cluster {
+    start_with(&[&["--pg-dialect", "default"], flags].concat()).await
+}
+
+/// Starts a cluster with one worker, whose port has PostgreSQL's dialect.
+pub(super) async fn start_postgres() -> Cluster {
+    start_with(&["--pg-dialect", "postgres"]).await
+}
+
+pub(super) async fn start_with(flags: &[&str]) -> Cluster {
     let fixed = ["--workers", "1", "--slots", "8", "--pg-listen", "127.0.0.1:0"];
     Cluster::local(program, &[&fixed, flags].concat()).await
 }

@@ -109,7 +109,7 @@ async fn values_have_the_forms_of_postgresql() {
         let values: Vec<Option<Binary>> = rows.iter().map(|row| row.get(0)).collect();
         assert_eq!(values, [Some(Binary::of(binary)), None], "{value}");
     }
-    assert_eq!(raw.rows("SELECT NULL, 1e300, 0e0 / 0").await, ["∅|1e300|NaN"]);
+    assert_eq!(raw.rows("SELECT NULL, 1e300, 0e0 / 0").await, ["∅|1e+300|NaN"]);
 }
 
 #[tokio::test]
@@ -140,7 +140,7 @@ async fn the_other_forms_that_drivers_send_are_understood() {
         (1114, "2024-01-31 10:00:00.5+01", "2024-01-31 10:00:00.5"),
         (1184, "2024-01-31T10:00:00Z", "2024-01-31 11:00:00+01"),
         (1184, "2024-07-31 10:00:00", "2024-07-31 10:00:00+02"),
-        (1186, "-1 day +23:59:59.5", "-1 days 23:59:59.5"),
+        (1186, "-1 day +23:59:59.5", "-1 days +23:59:59.5"),
         (1186, "-00:30", "-00:30:00"),
         (1700, "1.5E+3", "1500"),
     ] {

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, Int8Array, RecordBatch};
-use arrow::compute::{SortOptions, concat, concat_batches, sort_limit};
+use arrow::compute::{SortOptions, concat, concat_batches, filter_record_batch, sort_limit};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -59,13 +59,19 @@ impl Timeline {
         let keys = relation.key.iter().enumerate().map(join).collect::<Result<Vec<_>, _>>();
         let keys = keys.map_err(failed)?;
         if let Some(rows) = self.cached(snapshot, relation, Some(&relation.key)).await {
+            let overlay = self.overlay(snapshot, relation, Some(&keys)).await?;
             let relation = Arc::clone(relation);
             let find = async move {
                 let places = rows.find(&relation.key, &keys, 0)?;
                 let places =
                     places.ok_or_else(|| Error::Internal("a key has no index".to_owned()))?;
                 let copy = |places| conform(&rows.visible.rows_at(places)?, &relation.schema);
-                places.chunks(TARGET_BATCH_ROWS).map(copy).collect::<Result<Vec<_>>>()
+                let found = places.chunks(TARGET_BATCH_ROWS).map(copy);
+                let Some(overlay) = overlay else { return found.collect() };
+                let kept = |rows: RecordBatch| {
+                    filter_record_batch(&rows, &overlay.keeps(&rows)?).map_err(failed)
+                };
+                found.map(|rows| kept(rows?)).chain([Ok(overlay.rows.clone())]).collect()
             };
             return run(count <= TINY_ROWS, find).await;
         }
@@ -188,16 +194,23 @@ impl Pass<'_> {
     }
 
     fn last_of_each_key(&self) -> Result<Batch> {
-        let rows = concat_batches(self.schema, self.batches.iter().map(Batch::rows));
-        let rows = rows.map_err(failed)?;
-        let last = KeySet::new(select(&rows, self.key))?.positions(&rows, self.key)?;
-        let is_last: Vec<_> = last.iter().enumerate().map(|(row, it)| *it == Some(row)).collect();
-        let weights = Int8Array::from_iter_values(self.batches.iter().flat_map(weights_of));
-        Batch::changes(rows, weights)?.filter(&is_last.into())
+        last_of_each_key(self.schema, self.key, &self.batches)
     }
 }
 
-fn weights_of(batch: &Batch) -> impl Iterator<Item = i8> {
+pub(super) fn last_of_each_key(
+    schema: &SchemaRef,
+    key: &[usize],
+    batches: &[Batch],
+) -> Result<Batch> {
+    let rows = concat_batches(schema, batches.iter().map(Batch::rows)).map_err(failed)?;
+    let last = KeySet::new(select(&rows, key))?.positions(&rows, key)?;
+    let is_last: Vec<_> = last.iter().enumerate().map(|(row, it)| *it == Some(row)).collect();
+    let weights = Int8Array::from_iter_values(batches.iter().flat_map(weights_of));
+    Batch::changes(rows, weights)?.filter(&is_last.into())
+}
+
+pub(super) fn weights_of(batch: &Batch) -> impl Iterator<Item = i8> {
     (0..batch.num_rows()).map(move |row| batch.weights().map_or(1, |weights| weights.value(row)))
 }
 

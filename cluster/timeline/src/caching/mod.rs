@@ -3,10 +3,12 @@
 //! - `lookup`: finds rows by one value of a key or an index
 //! - `scan`: serves the scans of queries
 //! - `keys`: finds rows by their keys for writers
+//! - `overlay`: adds the changes of a transaction to cached rows
 //! - `update`: loads a relation into the store, and keeps it current
 
 mod keys;
 mod lookup;
+mod overlay;
 mod scan;
 #[cfg(test)]
 mod tests;
@@ -24,6 +26,7 @@ use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
 use rainstorm_engine::connector::timeline::Definition;
 
 pub use self::lookup::Probe;
+pub use self::overlay::with_uncommitted;
 use crate::keyed::{Entry, PinnedRows, Status};
 use crate::timeline::{Timeline, on_thread};
 
@@ -50,7 +53,7 @@ impl Timeline {
     }
 
     /// Returns the rows of a snapshot from the store, with any index that the reader needs. Returns
-    /// `None` if they must be read from the files.
+    /// `None` if they must be read from the files. They lack any uncommitted changes.
     async fn cached(
         self: &Arc<Self>,
         snapshot: &Snapshot,
@@ -58,6 +61,9 @@ impl Timeline {
         index: Option<&[usize]>,
     ) -> Option<PinnedRows> {
         if snapshot.relation.is_log || relation.key_names() != snapshot.relation.key_names() {
+            return None;
+        }
+        if relation.key.is_empty() && !overlay::uncommitted(snapshot).is_empty() {
             return None;
         }
         // Without a key, a scan of the files is nearly as fast.

@@ -17,6 +17,7 @@ use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::{Error, Result};
 use tokio::sync::OnceCell;
 
+use super::overlay::Overlay;
 use crate::keyed::values::{conform, failed};
 use crate::keyed::{Place, VisibleRows};
 use crate::timeline::Timeline;
@@ -66,8 +67,8 @@ struct Scan {
 
 #[derive(Debug)]
 enum Origin {
-    /// The cached rows, and the places of those that an index has selected.
-    Cache(VisibleRows, Option<Vec<Place>>),
+    /// The cached rows, the places of those that an index has selected, and uncommitted changes.
+    Cache(VisibleRows, Option<Vec<Place>>, Option<Arc<Overlay>>),
     Files(SourceRef),
 }
 
@@ -90,8 +91,10 @@ impl Scan {
         let Some(rows) = timeline.cached(snapshot, relation, index).await else {
             return snapshot.source(&self.spec, &self.context).map(Origin::Files);
         };
+        let keys = probe.as_ref().filter(|(index, _)| *index == relation.key);
+        let overlay = timeline.overlay(snapshot, relation, keys.map(|(_, it)| &it[..])).await?;
         let places = probe.map(|(index, values)| rows.find(index, &values, CANDIDATES_MAX));
-        Ok(Origin::Cache(rows.visible, places.transpose()?.flatten()))
+        Ok(Origin::Cache(rows.visible, places.transpose()?.flatten(), overlay.map(Arc::new)))
     }
 
     fn files(&self) -> Option<&SourceRef> {
@@ -155,16 +158,19 @@ impl Source for Scan {
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         let mut memory_bytes = 0;
-        let batches: Batches = match self.origin().await? {
+        let mut batches: Batches = match self.origin().await? {
             Origin::Files(files) => return files.open(split).await,
-            Origin::Cache(rows, None) => Box::new(rows.clone().scan().map(Ok)),
-            Origin::Cache(rows, Some(places)) => {
+            Origin::Cache(rows, None, _) => Box::new(rows.clone().scan().map(Ok)),
+            Origin::Cache(rows, Some(places), _) => {
                 let chunks: Vec<_> = places.chunks(TARGET_BATCH_ROWS).map(<[_]>::to_vec).collect();
                 let rows = rows.clone();
                 memory_bytes = size_of_val(&places[..]);
                 Box::new(chunks.into_iter().map(move |it| rows.rows_at(&it).map(|it| (it, None))))
             }
         };
+        if let Origin::Cache(.., Some(overlay)) = self.origin().await? {
+            batches = overlaid(batches, Arc::clone(overlay));
+        }
         Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec), memory_bytes }))
     }
 
@@ -175,6 +181,17 @@ impl Source for Scan {
 
 /// Cached rows, each batch with the mask of those that the snapshot has.
 type Batches = Box<dyn Iterator<Item = Result<(RecordBatch, Option<BooleanArray>)>> + Send>;
+
+fn overlaid(committed: Batches, overlay: Arc<Overlay>) -> Batches {
+    let own = (overlay.rows.clone(), None);
+    let kept = committed.map(move |batch| {
+        let (rows, mask) = batch?;
+        let keeps = overlay.keeps(&rows)?;
+        let mask = mask.map(|mask| and(&mask, &keeps)).transpose().map_err(failed)?;
+        Ok((rows, mask.or(Some(keeps))))
+    });
+    Box::new(kept.chain([Ok(own)]))
+}
 
 struct Reader {
     batches: Batches,

@@ -178,6 +178,7 @@ impl Registry {
             .map(String::as_str)
             .filter(|name| !INTERNAL.contains(name) && !SESSION_PARTS.contains(name))
             .filter(|name| !super::ZONE_FUNCTIONS.contains(name))
+            .filter(|name| !name.starts_with(super::postgres::PREFIX))
             .filter(|name| !rainstorm_core::wording::json::INTERNAL.contains(name))
             .filter(|name| Arithmetic::of(name).is_none() && super::sql_name(name) == *name)
             .collect();

@@ -30,7 +30,8 @@ use super::spilling_join::spilling;
 use super::wide_rows::Reader;
 
 /// The plan's orderings have determined its operators, so they must not be recomputed.
-const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
+pub(super) const KEEP: ReplaceChildrenOptions =
+    ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
 
 /// Wraps the expressions of projections, filters and aggregations, adds cancellation checks to
 /// every node, and lets joins spill.

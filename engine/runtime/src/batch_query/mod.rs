@@ -14,6 +14,7 @@ mod order;
 mod over;
 mod queue;
 mod read_ahead;
+mod replay;
 mod source;
 mod spilling_join;
 mod table;
@@ -29,8 +30,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::Field;
+use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
-use datafusion::common::{ScalarValue, internal_err};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
@@ -193,8 +194,10 @@ async fn start(
     let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
     let plan = over::prepared(wide_constants::counted(plan)?)?;
     let plan = with_tables(plan, in_order, &connectors, &counts)?;
+    // The tasks of an exchange could outlive their step of a recursive query.
+    let is_recursive = plan.exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))?;
     let mut config = SessionConfig::new()
-        .with_target_partitions(query.parallelism)
+        .with_target_partitions(if is_recursive { 1 } else { query.parallelism })
         .with_round_robin_repartition(!in_order);
     let disk = disk::configure(&mut config, &memory);
     let pool = Arc::new(BudgetPool::new(Arc::clone(&memory), query.parallelism.max(1)));
@@ -222,6 +225,7 @@ async fn start(
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
     let plan = error_context::instrument(window_memory::counted(plan)?, &cancelled, &memory)?;
+    let plan = replay::with_kept_inputs(plan)?;
     let rows = execute_stream(Arc::clone(&plan), state.task_ctx())?;
     let schema = rows.schema();
     let rows = AssertUnwindSafe(rows).catch_unwind().map(|rows| {
@@ -299,7 +303,8 @@ fn with_tables(
     let replaced = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(spec) = QueryTable::spec_of(&scan.source) else {
-            return internal_err!("table '{}' is not a QueryTable", scan.table_name);
+            // It reads the previous rows of a recursive query.
+            return Ok(Transformed::no(LogicalPlan::TableScan(scan)));
         };
         let table = BatchTable::counting(spec.clone(), connectors.clone(), counts.clone())
             .map_err(|error| DataFusionError::External(Box::new(error)))?;

@@ -3,7 +3,9 @@
 mod as_of;
 mod conflict;
 mod decimal;
+mod objects;
 mod pattern;
+mod postgres;
 mod qualified;
 mod refusal;
 mod schema;
@@ -12,6 +14,8 @@ mod values;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 pub(crate) use self::decimal::has_bare_decimal;
+pub(super) use self::objects::for_each_object;
+pub(super) use self::postgres::{BARE_NUMERIC, WIDE_FLOAT, in_postgres, postgres_start};
 pub(super) use self::refusal::name_unsupported;
 pub(super) use self::values::with_parenthesized_values;
 use crate::error::SqlError;

@@ -333,6 +333,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::DropJob { .. } => "drop job".to_owned(),
         Step::Reading(_) => "reading".to_owned(),
         Step::Flush => "flush".to_owned(),
+        Step::Transaction(_) => "transaction".to_owned(),
         Step::View(step) => format!("{:?} {}", step.action, step.name),
         Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
         Step::Write(write) => format!("write {}", write.table.name),

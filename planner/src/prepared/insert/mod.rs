@@ -69,7 +69,8 @@ pub struct ValuesPlan {
 #[derive(Debug)]
 pub(crate) enum Fill {
     /// The value with this index in each row. A timestamp is truncated to a multiple of `unit_nanos`.
-    Given { index: usize, data_type: DataType, unit_nanos: u64 },
+    /// A string must not exceed `length`.
+    Given { index: usize, data_type: DataType, unit_nanos: u64, length: Option<u64> },
     /// Its DEFAULT, or NULL.
     Computed(Arc<dyn PhysicalExpr>),
 }
@@ -87,9 +88,13 @@ impl ValuesPlan {
         }
         let count = insert.values.len() / self.width;
         let column = |fill: &Fill| match fill {
-            Fill::Given { index, data_type, unit_nanos } => {
+            Fill::Given { index, data_type, unit_nanos, length } => {
                 let values: Vec<_> = insert.values[*index..].iter().step_by(self.width).collect();
-                convert::column(&values, data_type, *unit_nanos, self.zone)
+                let longest =
+                    values.iter().filter_map(|it| it.text.as_ref()).map(|it| it.len()).max();
+                let fits =
+                    longest.zip(*length).is_none_or(|(bytes, length)| bytes as u64 <= length);
+                fits.then(|| convert::column(&values, data_type, *unit_nanos, self.zone))?
             }
             Fill::Computed(value) => {
                 let rows = record_batch(Arc::new(Schema::empty()), Vec::new(), count).ok()?;

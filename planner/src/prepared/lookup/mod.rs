@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::{StatementText, Value};
 use crate::catalog::TableDefinition;
@@ -91,7 +92,10 @@ impl Lookup {
     /// Returns the lookup that a statement is with these parameters, if any.
     #[must_use]
     pub fn of(statement: &StatementText, parameters: &[Value]) -> Option<Self> {
-        parse::lookup(&statement.tokens().collect::<Vec<_>>(), parameters)
+        parse::lookup(&statement.tokens().collect::<Vec<_>>(), parameters).filter(|lookup| {
+            // Such a string may mean a UUID that is stored in another spelling.
+            !lookup.values.iter().any(|value| matches!(value, KeyValue::String(text) if canonical_uuid(text).is_some_and(|uuid| uuid != *text)))
+        })
     }
 }
 
@@ -155,7 +159,9 @@ impl Shape {
             }
             columns.push(column);
         }
-        Some((columns, self.compared.iter().map(|it| find(it)).collect::<Option<_>>()?))
+        let is_plain = |column: &usize| !table.columns[*column].declared.starts_with("JSON");
+        let compared = self.compared.iter().map(|name| find(name).filter(is_plain));
+        Some((columns, compared.collect::<Option<_>>()?))
     }
 }
 

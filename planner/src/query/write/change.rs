@@ -14,9 +14,11 @@ use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{Expr as PlannedExpr, LogicalPlan, LogicalPlanBuilder};
 use sqlparser::ast::{Expr, Query, Spanned};
 
+use super::constraints::always_generated;
 use super::returning::carried_name;
 use super::syntax::{add_transient, as_target, assignments, named, query_of};
 use crate::analyzer::{coerce, prepare, seal_pinned};
+use crate::bind::RowOrder;
 use crate::catalog::TableDefinition;
 use crate::check::types::check_constants;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
@@ -27,10 +29,10 @@ use crate::query::batch::{self, BatchPlan};
 use crate::query::mode::{Inputs, Planned, choose};
 use crate::query::system;
 use crate::rejects::Rejects;
-use crate::resolve::{check_no_aggregates, resolve_query};
+use crate::resolve::{Target, check_no_aggregates, resolve_assigned};
 use crate::session::QueryContext;
 use crate::settings::RuntimeMode;
-use crate::statement::{Verb, Write};
+use crate::statement::{Identity, Verb, Write};
 use crate::types::identifier_sql;
 use crate::write::{ChangeQuery, Transient};
 
@@ -53,10 +55,17 @@ pub(super) fn plan(
     let context = QueryContext { session: &session, ..context };
     let (names, values): (Vec<_>, Vec<_>) = assignments(context, write, table)?.into_iter().unzip();
     check_no_aggregates(context, &values, "SET")?;
+    let identities = table.identities();
+    if let Some(name) = names.iter().find(|name| identities.get(*name) == Some(&Identity::Always)) {
+        return Err(always_generated(name, write.table.span).into());
+    }
     let is_numbered = !has_key && !write.from.is_empty();
-    let query = resolve_query(context, &select(write, table, &values, carried, is_numbered))?;
     let (assigned, columns): (_, Vec<_>) =
         (table.physical_indices(&names), table.physical_columns().collect());
+    let targets = assigned.iter().map(|column| Some(Target::of(table, columns[*column])));
+    let targets: Vec<_> = columns.iter().map(|_| None).chain(targets).collect();
+    let query = select(write, table, &values, carried, is_numbered);
+    let query = resolve_assigned(context, &query, &targets)?;
     let cast = |prepared: &LogicalPlan, typed: LogicalPlan| {
         let mut exprs: Vec<_> =
             typed.schema().columns().into_iter().map(PlannedExpr::from).collect();
@@ -129,7 +138,7 @@ pub(super) fn in_batch_mode(
         SqlErrors::from(unsupported(query.span(), message).with_help(help))
     };
     let copy_first = "insert its rows into a table without a connector first";
-    let bound = system::bind_rows(context, query, false).map_err(place)?;
+    let bound = system::bind_rows(context, query, RowOrder::Ignored, false).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?;
     if let Some(name) = &inputs.unbounded {
         return Err(refused(&format!("the unbounded table '{name}'"), copy_first));

@@ -2,10 +2,12 @@
 //!
 //! - `source`: the rows of an INSERT
 //! - `change`: the rows that UPDATE, DELETE or ON CONFLICT DO UPDATE affects
+//! - `constraints`: CHECK and identity columns
 //! - `returning`: RETURNING
 //! - `syntax`: builds the queries of these clauses, which are then planned like any other
 
 mod change;
+mod constraints;
 mod returning;
 mod source;
 mod syntax;
@@ -17,6 +19,7 @@ use rainstorm_core::connector::timeline::Definition;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::constraints::bind_check;
 use self::returning::Returning;
 use self::source::Source;
 pub(crate) use self::source::check_default;
@@ -76,6 +79,7 @@ pub(crate) fn written_table(
         Verb::Insert(_, Some(_)) => "INSERT … ON CONFLICT",
         Verb::Insert(_, None) => "INSERT … RETURNING",
         Verb::Update => "UPDATE",
+        Verb::Delete if write.locked.is_some() => "SELECT … FOR UPDATE",
         Verb::Delete => "DELETE",
     };
     let message = format!("{statement} is not supported on '{}', which is {what}", relation.name());
@@ -95,7 +99,13 @@ impl BoundWrite {
     ) -> Result<Self, SqlErrors> {
         syntax::check_with(write, table)?;
         let mut bound = match write.insert() {
-            Some(insert) => Self::of_insert(context, &resolve_insert(context, &insert)?, table)?,
+            Some(insert) => {
+                let resolved = resolve_insert(context, &insert)?;
+                let mut bound = Self::of_insert(context, &resolved, table)?;
+                bound.plan.generated = constraints::generated_columns(table, &insert, &resolved)?;
+                bound
+            }
+            None if write.locked.is_some() => Self::new(context, WriteKind::Lock, table)?,
             None if write.verb == Verb::Update => Self::new(context, WriteKind::Update, table)?,
             None => Self::new(context, WriteKind::Delete, table)?,
         };
@@ -137,8 +147,10 @@ impl BoundWrite {
         table: &TableDefinition,
     ) -> Result<Self, SqlErrors> {
         let refused = |what: &str, help: &str| {
-            let message =
-                format!("{what} is not supported with an enforced PRIMARY KEY or RETURNING");
+            let message = format!(
+                "{what} is not supported with {}",
+                table.enforced_feature().unwrap_or("RETURNING or a transaction")
+            );
             Err(unsupported(insert.table.span, message).with_help(help).into())
         };
         if !insert.options.is_empty() {
@@ -191,8 +203,12 @@ impl BoundWrite {
         })?;
         let columns = table.physical_columns().enumerate();
         let required = columns.filter(|(index, it)| !it.nullable || storage.key.contains(index));
+        let check = |(name, sql): (String, String)| Ok((name, bind_check(context, table, &sql)?));
+        let checks = table.checks().into_iter().map(check).collect::<Result<_, SqlErrors>>()?;
         let plan = WritePlan {
             kind,
+            checks,
+            generated: Vec::new(),
             is_enforced: table.has_enforced_key(),
             has_versions: table.has_versions(),
             required: required.map(|(index, _)| index).collect(),
@@ -216,6 +232,7 @@ impl BoundWrite {
             WriteKind::Overwrite => "Overwrite",
             WriteKind::Update => "Update",
             WriteKind::Delete => "Delete",
+            WriteKind::Lock => "Lock",
         };
         let mut text = format!("{action}: {}", table.name);
         if !table.key.is_empty() {

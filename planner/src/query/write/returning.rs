@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef};
+use rainstorm_core::postgres::label::Label;
 use sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr, Spanned, VisitorMut};
 
 use super::change::in_batch_mode;
@@ -14,7 +15,8 @@ use super::syntax::{add_transient, as_target, named, query_of};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrors, unsupported};
 use crate::query::batch::BatchPlan;
-use crate::resolve::{check_no_aggregates, resolve_query};
+use crate::query::labels::label_query;
+use crate::resolve::{check_no_aggregates, resolve_result};
 use crate::session::QueryContext;
 use crate::statement::Write;
 use crate::visit::visit_mut;
@@ -23,6 +25,7 @@ use crate::write::Transient;
 /// A resolved RETURNING clause.
 pub(super) struct Returning {
     query: Query,
+    labels: Vec<Label>,
     /// The columns that it takes from other tables.
     pub(super) carried: Vec<Expr>,
 }
@@ -46,8 +49,14 @@ impl Returning {
         let mut session = context.session.clone();
         add_transient(&mut session, Transient::Affected, table, &[]);
         let sql = format!("SELECT 1 FROM {}", as_target(Transient::Affected.name(), write));
-        let query = query_of(write, &sql, |select| select.projection.clone_from(&write.returning));
-        let mut query = resolve_query(QueryContext { session: &session, ..context }, &query)?;
+        let mut query =
+            query_of(write, &sql, |select| select.projection.clone_from(&write.returning));
+        if let Some(Query { order_by, limit_clause, fetch, .. }) = write.locked.as_deref().cloned()
+        {
+            query = Query { order_by, limit_clause, fetch, ..query };
+        }
+        let (mut query, labels) =
+            resolve_result(QueryContext { session: &session, ..context }, &query)?;
         let qualifier = &write.qualifier().value;
         let mut carrier = Carrier { table, qualifier, depth: 0, carried: Vec::new() };
         if let SetExpr::Select(select) = &mut *query.body
@@ -56,7 +65,7 @@ impl Returning {
             select.from.truncate(1);
             select.projection.iter_mut().try_for_each(|item| carrier.item(item))?;
         }
-        Ok(Some(Self { query, carried: carrier.carried }))
+        Ok(Some(Self { query, labels, carried: carrier.carried }))
     }
 
     /// Plans it, now that the types of the carried columns are known.
@@ -72,6 +81,7 @@ impl Returning {
         let mut planned = in_batch_mode(context, &self.query, &|_, typed| Ok(typed))?;
         // The rows keep their order.
         Arc::make_mut(&mut planned.query).parallelism = 1;
+        label_query(Arc::make_mut(&mut planned.query), &self.labels);
         Ok(planned)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
@@ -9,7 +10,8 @@ use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Expr;
 
 use super::change::in_batch_mode;
-use crate::catalog::TableDefinition;
+use crate::bind::RowOrder;
+use crate::catalog::{Column, TableDefinition};
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::execution::Engine;
@@ -28,7 +30,7 @@ use crate::script::{JobPlan, QueryOutput};
 use crate::session::QueryContext;
 use crate::statement::{Insert, is_plain_values};
 use crate::stream::Results;
-use crate::types::coarser_unit;
+use crate::types::{coarser_unit, declared_length};
 
 /// The bound query of a resolved INSERT.
 pub(super) struct Source<'a> {
@@ -48,7 +50,8 @@ impl<'a> Source<'a> {
     ) -> Result<Self, SqlErrors> {
         let place = |error| from_datafusion_in_query(&error, context, &insert.source);
         table.for_sink().map_err(|error| error.or_at(insert.table.span))?;
-        let bound = system::bind_rows(context, &insert.source, false).map_err(place)?;
+        let bound =
+            system::bind_rows(context, &insert.source, RowOrder::Shown, false).map_err(place)?;
         let inputs = Inputs::of(&bound).map_err(place)?;
         let rejects = Rejects::of(context, &bound, None).map_err(place)?;
         Ok(Self { context, insert, table, bound, inputs, rejects })
@@ -113,8 +116,15 @@ impl<'a> Source<'a> {
     fn not_final(&self, is_bounded: bool) -> DataFusionError {
         let (name, query) =
             (&self.table.name, if is_bounded { "this updating" } else { "an unbounded" });
+        if self.context.session.settings.is_in_transaction() {
+            let message = format!("INSERT of {query} query is not supported in a transaction");
+            let help = "run it outside a transaction; in a driver, turn on autocommit";
+            return fail(unsupported(self.insert.table.span, message).with_help(help));
+        }
         let reason = if self.table.has_enforced_key() {
             format!("into '{name}', whose PRIMARY KEY is enforced,")
+        } else if let Some(feature) = self.table.enforced_feature() {
+            format!("into '{name}', which has {feature},")
         } else {
             "with ON CONFLICT or RETURNING".to_owned()
         };
@@ -139,8 +149,17 @@ pub(super) fn values_plan(
     table: &TableDefinition,
 ) -> Option<Arc<ValuesPlan>> {
     let is_plain = insert.partition.is_empty() && !insert.overwrite;
-    // Flink's dialect gives literals other types.
-    if !is_plain || !is_plain_values(&insert.source) || context.semantics().is_flink() {
+    // Flink's dialect gives literals other types, and PostgreSQL's rounds timestamps.
+    let is_rounded = |column: &Column| {
+        matches!(column.data_type, DataType::Timestamp(..)) && !column.declared.ends_with("(6)")
+    };
+    let converts = context.semantics().is_flink()
+        || table
+            .columns
+            .iter()
+            .any(|it| it.is_logical() || context.is_postgres() && is_rounded(it));
+    let is_repeatable = !context.session.settings.is_in_transaction();
+    if !is_plain || !is_plain_values(&insert.source) || converts || !is_repeatable {
         return None;
     }
     // Only the names of the columns matter.
@@ -154,10 +173,14 @@ pub(super) fn values_plan(
     };
     let resolved = resolve_insert(context, &head).ok()?;
     let names = written_columns(table, &resolved);
+    if table.identities().keys().any(|name| names.contains(&name.as_str())) {
+        return None;
+    }
     let columns = table.physical_columns().map(|column| {
         Some(if let Some(index) = names.iter().position(|name| *name == column.name) {
             let unit_nanos = coarser_unit(&column.declared).unwrap_or(1);
-            Fill::Given { index, data_type: column.data_type.clone(), unit_nanos }
+            let length = declared_length(&column.declared).filter(|_| context.is_postgres());
+            Fill::Given { index, data_type: column.data_type.clone(), unit_nanos, length }
         } else {
             let value = omitted(context, table, column, insert.table.span).ok()?;
             Fill::Computed(physical(&value, &DFSchema::empty()).ok()?)

@@ -60,8 +60,8 @@ fn bind_node(ast: &Ast, scope: &Scope<'_>) -> Result<Expr> {
         }
         Ast::Array(elements) => array(bind_all(&elements.elem, scope)?, scope),
         Ast::Subquery(query) => {
-            let all = column_of(query, scope)?;
-            Ok(Expr::strict(all.kind.base.single(), [all], |[all], _| match all.elements() {
+            let all = values_of(query, scope, Ok)?;
+            Ok(Expr::strict(all.kind, [all], |[all], _| match all.elements() {
                 [] => Ok(Datum::Null),
                 [one] => Ok(one.clone()),
                 _ => Err(bad_data("a subquery used as an expression returned more than one row")),
@@ -200,13 +200,9 @@ fn parameter(name: &str, scope: &Scope<'_>) -> Result<Expr> {
 }
 
 fn cast(value: Expr, to: &DataType, scope: &Scope<'_>) -> Result<Expr> {
-    match to.to_string().to_lowercase().as_str() {
-        "regproc" => call::scalar("regproc", vec![value], scope.context),
-        name => {
-            let kind = Kind::named(name).ok_or_else(|| unsupported(format!("the type {name}")))?;
-            value.cast(kind, scope.context)
-        }
-    }
+    let name = to.to_string().to_lowercase();
+    let kind = Kind::named(&name).ok_or_else(|| unsupported(format!("the type {name}")))?;
+    value.cast(kind, scope.context)
 }
 
 /// Binds subscripts, and the fields of a [numbered](Base::Numbered) element.
@@ -274,19 +270,24 @@ fn array(elements: Vec<Expr>, scope: &Scope<'_>) -> Result<Expr> {
 
 pub(super) fn array_of(element: Kind) -> Result<Kind> {
     if element.is_array() {
-        return Err(unsupported("an array of arrays, or a subquery that returns an array,"));
+        return Err(unsupported("an array of arrays"));
     }
     Ok(element.base.array())
 }
 
 /// Binds a subquery with one column, as an array of its values.
 pub(super) fn column_of(query: &Query, scope: &Scope<'_>) -> Result<Expr> {
+    values_of(query, scope, array_of)
+}
+
+/// Does the same, and derives the type of the expression from that of the column.
+fn values_of(query: &Query, scope: &Scope<'_>, kind: fn(Kind) -> Result<Kind>) -> Result<Expr> {
     let relation = select::bind(query, scope)?;
     let [column] = relation.columns.as_slice() else {
         return Err(invalid(SqlErrorCode::Parse, "the subquery must return one column"));
     };
     let rows = relation.rows;
-    Ok(Expr::new(array_of(column.kind.resolved())?, move |env| {
+    Ok(Expr::new(kind(column.kind.resolved())?, move |env| {
         env.context.scoped(|| Ok(rows(env)?.iter().map(|row| row[0].clone()).collect()))
     }))
 }
@@ -308,6 +309,7 @@ pub(super) fn name_of(ast: &Ast) -> Option<String> {
         Ast::Cast { expr, data_type, .. } => {
             name_of(expr).or_else(|| Some(data_type.to_string().to_lowercase()))
         }
+        Ast::Exists { negated: false, .. } => Some("exists".to_owned()),
         Ast::Case { .. } => Some("case".to_owned()),
         _ => None,
     }

@@ -269,6 +269,11 @@ fn bind_factor(factor: &TableFactor, scope: &Scope<'_>) -> Result<(String, Relat
             let name = path.pop().unwrap_or_default();
             let relation = match args {
                 Some(given) => function(&name, call::arguments(&given.args, scope)?, scope)?,
+                None if path.is_empty()
+                    && let Some(found) = scope.table(&name) =>
+                {
+                    found
+                }
                 None => table(&path.join("."), &name, scope.context)?,
             };
             (name, relation, alias)

@@ -6,7 +6,7 @@
 //!
 //! - `scope`: names, and the bound form of expressions and relations
 //! - `expression`, `operator`, `call`: bind expressions
-//! - `select`, `from`, `extra`: bind and run queries
+//! - `select`, `from`, `with`, `extra`: bind and run queries
 
 mod call;
 mod expression;
@@ -15,6 +15,7 @@ mod from;
 mod operator;
 mod scope;
 mod select;
+mod with;
 
 use std::sync::Arc;
 
@@ -36,6 +37,7 @@ use super::context::Context;
 use super::datum::{Base, Datum, Kind, Row, Shape, TEXT};
 use super::error::{exceeded, invalid, unsupported};
 use super::tables::{PG_CATALOG, is_name};
+use crate::value::IS_OID;
 
 /// The most tokens of a query. This also limits the depth of a chain of operators.
 const TOKENS_MAX: usize = 50_000;
@@ -86,7 +88,10 @@ fn batch(columns: &[Column], rows: &[Row], context: &Context) -> Result<RecordBa
     for (index, Column { name, kind }) in columns.iter().enumerate() {
         let values: Vec<_> = rows.iter().map(|row| &row[index]).collect();
         let values = array(&values, *kind, context)?;
-        fields.push(Field::new(name, values.data_type().clone(), true));
+        // asyncpg needs `oid[]` for the query with which it learns of all other arrays.
+        let marker = (*kind == Base::Int8.array()).then(|| (IS_OID.to_owned(), String::new()));
+        let field = Field::new(name, values.data_type().clone(), true);
+        fields.push(field.with_metadata(marker.into_iter().collect()));
         arrays.push(values);
     }
     let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));

@@ -34,9 +34,13 @@ impl<'a> Env<'a> {
         Self { context: self.context, row, outer: Some(self) }
     }
 
+    /// Returns the environment of the query that is `level` queries around this one.
+    fn up(&self, level: usize) -> &Self {
+        (0..level).fold(self, |env, _| env.outer.unwrap_or(env))
+    }
+
     fn value(&self, level: usize, (source, index): Place) -> Datum {
-        let env = std::iter::successors(Some(self), |env| env.outer).nth(level);
-        let row = env.and_then(|env| env.row.get(source)?.as_ref());
+        let row = self.up(level).row.get(source).and_then(Option::as_ref);
         row.map_or(Datum::Null, |row| row[index].clone())
     }
 }
@@ -202,6 +206,8 @@ pub(super) struct Scope<'a> {
     pub(super) context: &'a Context,
     outer: Option<&'a Scope<'a>>,
     pub(super) sources: Vec<Names>,
+    /// The tables of WITH.
+    pub(super) tables: Vec<(String, Relation)>,
     /// Whether the sources are hidden, as they are from a subquery in FROM.
     pub(super) is_hidden: bool,
     /// The expressions of GROUP BY.
@@ -214,9 +220,9 @@ pub(super) struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn root(context: &'a Context) -> Self {
-        let (sources, group_keys, allows_extras, extras, used) = Default::default();
+        let (sources, tables, group_keys, allows_extras, extras, used) = Default::default();
         let (outer, is_hidden) = (None, false);
-        Self { context, outer, sources, is_hidden, group_keys, allows_extras, extras, used }
+        Self { context, outer, sources, tables, is_hidden, group_keys, allows_extras, extras, used }
     }
 
     pub(super) fn within(outer: &'a Self) -> Self {
@@ -248,6 +254,18 @@ impl<'a> Scope<'a> {
             }
         }
         Err(no_column(&full()))
+    }
+
+    /// Finds the nearest table of WITH that has this name.
+    pub(super) fn table(&self, name: &str) -> Option<Relation> {
+        let mut scopes = std::iter::successors(Some(self), |scope| scope.outer).enumerate();
+        scopes.find_map(|(level, scope)| {
+            let (_, found) = scope.tables.iter().rfind(|(known, _)| known == name)?;
+            let rows = Rc::clone(&found.rows);
+            Some(Relation::new(found.columns.clone(), move |env| {
+                env.context.nested(|| rows(env.up(level)))
+            }))
+        })
     }
 
     /// Returns the columns of one source, or of all.

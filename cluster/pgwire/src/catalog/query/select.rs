@@ -12,16 +12,24 @@ use sqlparser::ast::{
 use super::super::datum::{BOOL, Datum, INT8, Row};
 use super::super::error::{bad_data, invalid, unsupported};
 use super::expression::{self, bind_all, bind_as, name_of};
-use super::extra;
 use super::from::Sources;
 use super::scope::{
     Column, Env, Expr, Extra, Relation, Scope, common, compare, folded, no_column, parts, values,
 };
+use super::{extra, with};
 
 const UNNAMED: &str = "?column?";
 
 /// Binds a query. Its rows are computed from the environment of the query around it.
 pub(super) fn bind(query: &Query, outer: &Scope<'_>) -> Result<Relation> {
+    match &query.with {
+        Some(tables) => with::bind(tables, query, outer),
+        None => bind_body(query, outer),
+    }
+}
+
+/// Binds what follows a query's WITH.
+pub(super) fn bind_body(query: &Query, outer: &Scope<'_>) -> Result<Relation> {
     let keys = match query.order_by.as_ref().map(|order| &order.kind) {
         Some(OrderByKind::Expressions(keys)) => &keys[..],
         Some(OrderByKind::All(_)) => return Err(unsupported("ORDER BY ALL")),
@@ -29,7 +37,6 @@ pub(super) fn bind(query: &Query, outer: &Scope<'_>) -> Result<Relation> {
     };
     let [limit, offset] = bounds(query, outer)?;
     let (Relation { columns, rows }, places) = match &*query.body {
-        _ if query.with.is_some() => return Err(unsupported("WITH")),
         SetExpr::Select(body) => select(body, keys, outer)?,
         body => {
             let relation = set(body, outer)?;
@@ -98,7 +105,7 @@ fn output(key: &Ast, columns: &[Column]) -> Result<Option<usize>> {
     }
 }
 
-fn set(body: &SetExpr, outer: &Scope<'_>) -> Result<Relation> {
+pub(super) fn set(body: &SetExpr, outer: &Scope<'_>) -> Result<Relation> {
     match body {
         SetExpr::Select(body) => Ok(select(body, &[], outer)?.0),
         SetExpr::Query(query) => bind(query, outer),
@@ -130,7 +137,7 @@ fn set(body: &SetExpr, outer: &Scope<'_>) -> Result<Relation> {
     }
 }
 
-fn union(inputs: Vec<Relation>, is_distinct: bool) -> Result<Relation> {
+pub(super) fn union(inputs: Vec<Relation>, is_distinct: bool) -> Result<Relation> {
     let mut columns = inputs.first().map(|first| first.columns.clone()).unwrap_or_default();
     if inputs.iter().any(|input| input.columns.len() != columns.len()) {
         let message = "all rows of a UNION or of VALUES must have the same number of columns";

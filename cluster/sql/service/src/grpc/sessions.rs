@@ -51,7 +51,12 @@ impl SessionsService for SessionApi {
         &self,
         request: Request<CloseSessionRequest>,
     ) -> Result<Response<CloseSessionReply>, Status> {
-        leader(&self.0)?.scripts.planner.sessions.close(&request.into_inner().session);
+        let (master, CloseSessionRequest { session }) = (leader(&self.0)?, request.into_inner());
+        let sessions = &master.scripts.planner.sessions;
+        if let Some(open) = sessions.get(&session).and_then(|state| state.settings.transaction()) {
+            master.scripts.transactions.close(&open.id);
+        }
+        sessions.close(&session);
         Ok(Response::new(CloseSessionReply {}))
     }
 }

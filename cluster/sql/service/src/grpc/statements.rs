@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::Schema;
 use rainstorm_planner::user::USER;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_server::Client as _;
@@ -53,7 +53,7 @@ impl Statements for StatementApi {
         let planner = Arc::clone(&leader(&self.0)?.scripts.planner);
         // The statement reports an unreadable catalog when it is planned.
         let types = planner.parameter_types(&request.into_inner()).await.unwrap_or_default();
-        let fields = types.into_iter().map(|(number, it)| Field::new(number.to_string(), it, true));
+        let fields = types.into_iter().map(|(number, it)| it.with_name(number.to_string()));
         let schema = encode_schema(&Schema::new(fields.collect::<Vec<_>>()));
         let schema = schema.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(ParameterTypes { schema }))

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
@@ -27,6 +27,7 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
+use rainstorm_planner::transaction::{SETTING_PREFIX, TransactionLimits};
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Opener;
@@ -104,6 +105,11 @@ impl Planned {
     /// Returns the state that its session had, if it belongs to one.
     pub(crate) fn session_state(&self) -> Option<&Arc<SessionState>> {
         self.base.as_ref().map(|(_, own)| own)
+    }
+
+    /// Returns the limits of transactions that its session has after it.
+    pub(crate) fn transaction_limits(&self) -> TransactionLimits {
+        self.session.settings.transaction_limits()
     }
 
     /// Returns the jobs that take checkpoints, with their semantics.
@@ -201,11 +207,20 @@ impl ScriptPlanner {
         self.members.has_release("0.2")
     }
 
+    /// Refuses PostgreSQL's dialect while a node lacks its functions and cannot read its definitions.
+    fn check_dialect(&self, session: &Session) -> Result<(), Failure> {
+        if session.settings.is_postgres() && self.has_release_0_2() {
+            let message = "the dialect postgres needs release 0.3 or later on every node";
+            return Err(Failure::new(ErrorKind::Invalid, message));
+        }
+        Ok(())
+    }
+
     /// Infers the types of the parameters of a session's statement.
     pub(crate) async fn parameter_types(
         &self,
         request: &ExecuteRequest,
-    ) -> Result<BTreeMap<usize, DataType>, Stop> {
+    ) -> Result<BTreeMap<usize, Field>, Stop> {
         let request = &*self.users.with_role(request, false).await?;
         let own = self.sessions.get(&request.session).unwrap_or_default();
         let session = session_of(&*self.catalog.snapshot().await?, &own);
@@ -215,7 +230,7 @@ impl ScriptPlanner {
         let _stop = stopped.clone().drop_guard();
         let types = planning_threads::on_thread(move || {
             let _scope = inference.enter(runtime, stopped);
-            planner.parameter_types(session, &script)
+            planner.parameter_fields(session, &script)
         });
         Ok(types.await?)
     }
@@ -292,7 +307,8 @@ impl ScriptPlanner {
         let reads = session.settings.reads();
         session.settings.use_timeline(self.timeline_use(request).await);
         let own: BTreeMap<_, _> = changed(&session);
-        for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
+        let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
+        for (key, value) in restored() {
             // A setting that this release no longer knows is ignored.
             let _ = session.settings.set(key, value);
         }
@@ -303,11 +319,9 @@ impl ScriptPlanner {
         let user = User::of(&script.variables);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, mut steps) = planned.await?;
+        self.check_dialect(&session)?;
         connect_moved_view(request, &session, &mut steps)?;
-        // An earlier version belongs to the restored job, not to the session.
-        session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
-        session.settings.use_timeline(TimelineUse::None);
-        session.settings.imply_parallelism(false);
+        reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
         let zones = steps.iter().map(|timed| timed.semantics.zone).collect();
@@ -315,7 +329,7 @@ impl ScriptPlanner {
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
-        reset_restored(&mut session, saved.iter().filter(|(key, _)| !own.contains_key(*key)));
+        reset_restored(&mut session, restored());
         let by_slots = is_implied && session.settings.parallelism() == Some(slots);
         if by_slots {
             // The number of slots is this script's default, not the session's choice.
@@ -349,6 +363,13 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Resets what belongs to one script and not to its session, such as the version of a restored job.
+fn reset_script_state(session: &mut Session) {
+    session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+    session.settings.use_timeline(TimelineUse::None);
+    session.settings.imply_parallelism(false);
 }
 
 /// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
@@ -438,8 +459,10 @@ fn script_name(steps: &[Step], session: &Session) -> Option<String> {
 
 /// Returns what is set in a session, except the settings that a restored job does not inherit.
 fn changed(session: &Session) -> BTreeMap<String, String> {
-    let changed =
-        session.settings.changed().filter(|(key, _)| ![JOB_NAME, STATEMENT_TIMEOUT].contains(key));
+    let is_kept = |key: &str| {
+        ![JOB_NAME, STATEMENT_TIMEOUT].contains(&key) && !key.starts_with(SETTING_PREFIX)
+    };
+    let changed = session.settings.changed().filter(|(key, _)| is_kept(key));
     changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

@@ -88,6 +88,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::View(_)
         | Step::Reading(_)
         | Step::Flush
+        | Step::Transaction(_)
         | Step::Created(_) => return Ok(None),
     };
     announcement(&schema, None, true).map(Some)

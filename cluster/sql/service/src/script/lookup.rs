@@ -171,6 +171,7 @@ impl Scripts {
     async fn plan_lookup(&self, request: &ExecuteRequest, shape: Shape) -> Option<Arc<LookupPlan>> {
         let catalog = self.planner.catalog.snapshot().await.ok()?;
         let session = self.planner.sessions.get(&request.session)?;
+        session.settings.transaction().is_none().then_some(())?;
         let path = shape.access_path(&session_of(&catalog, &session))?;
         let timeline = self.runner.timeline().timeline().await.ok()??;
         let user = self.planner.users.sender_of(request).await.ok()?;

@@ -4,9 +4,10 @@
 //! - [`describe`]: plans a statement without running it
 //! - [`lookup`]: answers a query by a key or an index without planning it
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
-//! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
+//! - [`job`], [`start`], [`background`]: run a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
 //! - [`write`], [`mutable`]: change rows without a job, and protect readers from such changes
+//! - [`transaction`]: keeps such changes until COMMIT
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
@@ -20,6 +21,7 @@ pub(crate) mod conclusion;
 mod copy;
 mod describe;
 mod follow;
+mod job;
 mod location;
 pub(crate) mod lookup;
 pub(crate) mod mutable;
@@ -34,6 +36,7 @@ mod step;
 pub(crate) mod stop;
 mod subscribe;
 mod tables;
+pub(crate) mod transaction;
 pub(crate) mod views;
 pub(crate) mod write;
 
@@ -42,24 +45,24 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_engine::time::Zone;
 use rainstorm_engine::{Epoch, JobId};
 use rainstorm_jobs::record::{Definitions, DesiredState, Submission};
-use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, RestorePoint};
+use rainstorm_jobs::{CheckpointRef, CheckpointStore, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
-use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
+use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
+use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
+use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted};
 use rainstorm_timeline::Timestamp;
 use tokio::sync::mpsc;
 
@@ -68,16 +71,15 @@ use self::location::Location;
 use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
 use self::reading::Reader;
-use self::stop::CancelledWithScript;
+use self::transaction::{Current, Transactions};
 use self::views::Views;
 use self::views::warnings::ViewWarnings;
 use crate::batch::BatchQueries;
-use crate::events::{Events, Stop, cancelled, rows_started, send};
+use crate::events::{Events, Stop, cancelled, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::rescale::Rescaler;
 use crate::session::floors::{Floor, Floors};
-use crate::show::analyze;
 use crate::statements::Statements;
 
 /// The capacity of the queue of result batches.
@@ -97,6 +99,8 @@ pub(crate) struct Scripts {
     pub(crate) lookups: LookupPlans,
     pub(crate) inserts: write::values::InsertPlans,
     pub(crate) key_locks: write::locks::KeyLocks,
+    pub(crate) sequences: Arc<write::sequences::Sequences>,
+    pub(crate) transactions: Transactions,
     pub(crate) floors: Floors,
     pub(crate) stopped_followers: StoppedFollowers,
     /// Held while directories are marked for a purge, or deleted.
@@ -153,8 +157,11 @@ impl Scripts {
             request.variables.remove(RUN_ID);
         }
         tables::identify_run(&mut request);
-        let planned = self.plan(&request, resumed.as_ref().map(|it| &*it.name), events).await?;
-        let mut script = ScriptRun::new(self, &request, &planned)?;
+        let (current, name) =
+            (self.enter_transaction(&request), resumed.as_ref().map(|it| &*it.name));
+        let planned =
+            self.plan(&request, name, &current, events).await.inspect_err(|_| current.fail())?;
+        let mut script = ScriptRun::new(self, &request, &planned, current)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();
         script.started_by = script.scripts.started_by(&request).await;
@@ -173,8 +180,9 @@ impl Scripts {
             script.submission = script.named.then_some(submission);
             return script.detach(&request, steps, events).await.map(|()| Timestamp::default());
         }
-        let purges = purge::purged_by(&steps);
+        let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
         let ended = script.steps(steps, events).await;
+        script.leave_transaction(&request, ends, &ended);
         if ended.is_err() {
             script.scripts.warn_of_unpurged(&purges, events).await;
         }
@@ -220,6 +228,8 @@ pub(crate) struct ScriptRun {
     /// The session time zone of each step.
     zones: Vec<Zone>,
     reader: std::sync::Mutex<Reader>,
+    transaction: std::sync::Mutex<Current>,
+    limits: TransactionLimits,
     /// The timestamp of its last write.
     written: Floor,
     /// The inputs for planning its jobs at another parallelism.
@@ -252,6 +262,7 @@ impl ScriptRun {
         scripts: Arc<Scripts>,
         request: &ExecuteRequest,
         planned: &Planned,
+        transaction: Current,
     ) -> Result<Self, Stop> {
         let given_name = Some(request.job_name.clone()).filter(|name| !name.is_empty());
         let name = given_name.clone().or_else(|| planned.job_name.clone());
@@ -266,6 +277,8 @@ impl ScriptRun {
         Ok(Self {
             scripts,
             reader: reader.into(),
+            transaction: transaction.into(),
+            limits: planned.transaction_limits(),
             written: Floor::default(),
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
@@ -409,85 +422,7 @@ impl ScriptRun {
         }
     }
 
-    async fn job(
-        &self,
-        number: usize,
-        plan: JobPlan,
-        zone: Zone,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        let running = self.begin(number, plan, zone, events).await?;
-        self.finish(running, events).await
-    }
-
-    /// Starts a job and announces it to the client.
-    async fn begin(
-        &self,
-        number: usize,
-        mut plan: JobPlan,
-        zone: Zone,
-        events: &Events,
-    ) -> Result<StartedJob, Stop> {
-        let is_restored = self.restored.contains_key(&number);
-        let followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
-        for warning in &plan.warnings {
-            send(events, Event::Warning(warning.clone())).await?;
-        }
-        let (rows, results) = mpsc::channel(QUEUED_ROWS);
-        let job = self.start(number, &plan, plan.query.is_some().then_some(rows)).await?;
-        let job = CancelledWithScript(job);
-        let job_id = job.0.id.as_str().to_owned();
-        let restored = if is_durable(&plan) { number } else { 0 };
-        let started = JobStarted { job_id, bounded: plan.bounded, ..self.job_started(restored) };
-        send(events, Event::JobStarted(started)).await?;
-        if let Some(query) = plan.query.as_ref().filter(|_| !plan.analyzed) {
-            let schema = with_shown_zone(&query.schema, zone);
-            send(events, rows_started(&schema, Some(query), plan.bounded)?).await?;
-        }
-        Ok(StartedJob { number, plan, job, results, followed })
-    }
-
-    /// Forwards a job's rows and progress until it ends, then reports the outcome.
-    async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
-        let StartedJob { number, plan, job, results, followed: _followed } = running;
-        let job = &*job.0;
-        let (state, failure) = self.follow(job, &plan, results, events).await?;
-        send(events, Event::Progress(job.progress())).await?;
-        match (state, failure) {
-            (JobState::Finished, _) => {}
-            (_, Some(failure)) => return Err(failure.into()),
-            (_, None) => return Err(Stop::Cancelled(job.id.clone())),
-        }
-        if is_durable(&plan) {
-            self.note_write();
-            self.forget(number, &job.id).await;
-        }
-        if plan.analyzed {
-            return analyze::job(job, events).await;
-        }
-        if plan.query.is_some() {
-            return send(events, Event::RowsFinished(RowsFinished {})).await;
-        }
-        for warning in job.take_commit_warnings() {
-            send(events, Event::Warning(warning)).await?;
-        }
-        let tables = plan.inserts.join(", ");
-        let rows_out = job.progress().rows_out;
-        send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
-    }
-
     pub(crate) fn directory(&self, number: usize) -> Path {
         self.location.steps.clone().join(number.to_string())
     }
-}
-
-/// A step's running job.
-struct StartedJob {
-    number: usize,
-    plan: JobPlan,
-    job: CancelledWithScript,
-    /// The rows for the client.
-    results: mpsc::Receiver<Bytes>,
-    /// Keeps the files current that the job follows.
-    followed: Vec<Arc<()>>,
 }

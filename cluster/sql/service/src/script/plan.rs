@@ -10,6 +10,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::access::log_ddl;
+use super::transaction::Current;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
 use crate::planning::{JOB_NAME, Planned};
@@ -22,6 +23,7 @@ impl Scripts {
         self: &Arc<Self>,
         request: &ExecuteRequest,
         resumed: Option<&str>,
+        transaction: &Current,
         events: &Events,
     ) -> Result<Planned, Stop> {
         let user = match resumed {
@@ -43,6 +45,7 @@ impl Scripts {
                 let listing = Listing { name, user, state, delay, rows_out };
                 self.statements.supervise(listing, events, planning).await?
             };
+            transaction.admit(&planned.steps)?;
             self.authorize(request, &planned).await?;
             let steps = if resumed.is_none() { &planned.steps[..] } else { &[] };
             Box::pin(self.check_first_changes(&planned)).await?;

@@ -187,8 +187,14 @@ impl ScriptRun {
             return Ok(None);
         }
         let timeline = self.scripts.timeline("this statement").await?;
-        let mut read = self.scripts.read(&timeline, &relations, &self.reader(), in_files).await?;
-        if let Some(warning) = read.warning.take() {
+        let (mut read, warnings) = match self.transaction() {
+            Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
+            None => (
+                self.scripts.read(&timeline, &relations, &self.reader(), in_files).await?,
+                Vec::new(),
+            ),
+        };
+        for warning in warnings.into_iter().chain(read.warning.take()) {
             send(events, Event::Warning(warning)).await?;
         }
         Ok(Some((timeline, read)))
@@ -201,6 +207,7 @@ impl ScriptRun {
         queries: &mut [&mut Arc<BatchQuery>],
         events: &Events,
     ) -> Result<ConnectorContext, Stop> {
+        self.pin_transaction().boxed().await?;
         let scans: Vec<_> = queries.iter().flat_map(|query| tables_of(query)).collect();
         let reads_files = |scan: &SourceSpec| {
             ManagedScan::of(&scan.options).ok().flatten().is_some_and(|it| it.reads == Reads::Files)

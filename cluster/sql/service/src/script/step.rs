@@ -43,6 +43,7 @@ impl ScriptRun {
                 | Step::View(_)
                 | Step::Reading(_)
                 | Step::Flush
+                | Step::Transaction(_)
                 | Step::Created(_) => false,
                 // The earlier leader has run it, and the name may be in use again.
                 Step::StopJob { .. } | Step::DropJob { .. } => self.is_resumed,
@@ -121,6 +122,7 @@ impl ScriptRun {
                 Ok(())
             }
             Step::Flush => self.waiting(timeout, events, self.flush(events).boxed()).await,
+            Step::Transaction(step) => self.transaction_step(step, events).boxed().await,
             Step::Job(plan) => {
                 let _permit = (!is_durable(&plan)).then(|| self.admit_query(&plan)).transpose()?;
                 let job = Box::pin(self.job(number, *plan, zone, events));

@@ -15,3 +15,4 @@ pub mod leader;
 pub mod login;
 pub mod rows;
 pub mod session;
+mod statement_kinds;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::semantics::Dialect;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
@@ -15,6 +16,7 @@ use rainstorm_planner::prepared::insert::ValuesInsert;
 use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
+use rainstorm_planner::transaction::{self, Transaction};
 use rainstorm_planner::user::{Role, STAGED_FILE};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
@@ -24,13 +26,13 @@ use rainstorm_proto::session::{
     CloseSessionRequest, Description, GetSessionRequest, OpenSessionRequest, SessionState,
 };
 use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::Token;
 use tokio::runtime::Handle;
 
 use super::error::{Result, StatementError};
 use super::leader::{Leader, Leaders};
 use super::login::login_of;
 use super::rows::{Columns, Execution, schema_of};
+use super::statement_kinds::{has_keyword, is_constant, may_be_unbounded, may_change_session};
 use crate::events::Stop;
 use crate::planning::JOB_NAME;
 use crate::session::floors::CLIENT_VARIABLE;
@@ -43,8 +45,8 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const LEADER_INTERVAL: Duration = Duration::from_millis(100);
 /// The column in which an unbounded INSERT returns the id of its job.
 const JOB_ID: &str = "job_id";
-/// The longest query of literals whose answer is kept.
-const CONSTANT_BYTES_MAX: usize = 256;
+/// The setting that has the dialect.
+pub const DIALECT: &str = "table.sql-dialect";
 /// The longest INSERT whose values are converted on the thread of its connection.
 const INSERT_BYTES_MAX: usize = 1 << 20;
 
@@ -100,6 +102,17 @@ impl Session {
         if self.is_unsaved {
             self.leader().await?;
         }
+        if self.transaction().is_some() {
+            // Closing the session would roll the transaction back.
+            let sql = match value {
+                Some(value) => format!("SET '{key}' = '{}'", value.replace('\'', "''")),
+                None => format!("RESET '{key}'"),
+            };
+            for statement in StatementText::split(&sql)? {
+                self.execute(&statement, &[]).await?;
+            }
+            return Ok(());
+        }
         let mut saved = self.saved.clone();
         if let Some(value) = value {
             let checked = Settings::default().set(key, value);
@@ -108,25 +121,54 @@ impl Session {
         } else {
             saved.settings.remove(key);
         }
-        // The next statement recreates the session from the copy.
+        self.replace(saved);
+        Ok(())
+    }
+
+    /// Closes the session on the leader. The next statement recreates it from a copy.
+    fn replace(&mut self, saved: SessionState) {
         let client = std::mem::take(&mut self.client);
         *self = Self::open(&self.leaders);
         (self.client, self.saved) = (client, saved);
-        Ok(())
+    }
+
+    /// Returns whether its statements are in PostgreSQL's dialect.
+    pub fn is_postgres(&self) -> bool {
+        self.setting(DIALECT).and_then(Dialect::named) == Some(Dialect::Postgres)
+    }
+
+    /// Returns its open transaction.
+    pub fn transaction(&self) -> Option<Transaction> {
+        Transaction::parse(self.setting(transaction::SETTING)?)
+    }
+
+    /// Leaves a transaction whose COMMIT or ROLLBACK has failed. A leader that still has the transaction
+    /// rolls it back.
+    pub fn abandon_transaction(&mut self) {
+        let mut saved = self.saved.clone();
+        if saved.settings.remove(transaction::SETTING).is_some() {
+            self.replace(saved);
+        }
     }
 
     /// Returns the types of the parameters that their context determines, by their numbers.
     pub async fn parameter_types(
         &mut self,
         statement: &StatementText,
-    ) -> Result<BTreeMap<usize, DataType>> {
+    ) -> Result<BTreeMap<usize, Field>> {
         let leader = self.leader().await?;
         let mut client = statements(&leader);
         let reply = leader.call(client.infer_parameters(self.request(statement.text()))).await?;
         let schema = schema_of(&reply.into_inner().schema)?;
         let fields = schema.fields().iter();
-        let known = fields.filter_map(|it| Some((it.name().parse().ok()?, it.data_type().clone())));
-        Ok(known.chain(statement.row_counts().map(|number| (number, DataType::Int64))).collect())
+        let known = fields.filter_map(|it| Some((it.name().parse().ok()?, Field::clone(it))));
+        Ok(known
+            .chain(
+                statement
+                    .row_counts()
+                    .map(|number| (number, Field::new("", DataType::Int64, true))),
+            )
+            .collect())
     }
 
     /// Returns the columns that a statement would return, without running it.
@@ -266,11 +308,9 @@ impl Session {
         let name = self.setting(JOB_NAME).map(str::to_owned);
         let name = name.unwrap_or_else(|| format!("insert-{}", job_names::short_id()));
         let request = ExecuteRequest {
-            session: String::new(),
-            settings: self.saved.settings.clone(),
             job_name: name.clone(),
             detached: true,
-            ..self.request(&format!("{}\n{}", self.saved.temporary_objects, text.text))
+            ..self.own_script(&text.text)
         };
         let mut execution = start(leader, request, text).await?;
         execution.finish().await.map_err(|error| StatementError { position: None, ..error })?;
@@ -299,13 +339,27 @@ impl Session {
         staged: Option<&str>,
     ) -> Result<Execution> {
         let leader = self.leader().await?;
-        let mut settings = self.saved.settings.clone();
-        settings.remove(JOB_NAME);
-        settings.insert("execution.checkpointing.interval".to_owned(), "0".to_owned());
-        let request = self.request(&format!("{}\n{script}", self.saved.temporary_objects));
-        let mut request = ExecuteRequest { session: String::new(), settings, ..request };
+        let mut request = self.own_script(script);
+        request.settings.remove(JOB_NAME);
+        request.settings.insert("execution.checkpointing.interval".to_owned(), "0".to_owned());
         request.variables.extend(staged.map(|url| (STAGED_FILE.to_owned(), url.to_owned())));
         start(leader, request, BoundText::default()).await
+    }
+
+    /// Returns a script without a session that has the settings and temporary objects of this one.
+    fn own_script(&self, text: &str) -> ExecuteRequest {
+        let (mut settings, mut head) =
+            (self.saved.settings.clone(), self.saved.temporary_objects.clone());
+        // The definitions of those objects are not in PostgreSQL's dialect.
+        if self.is_postgres() {
+            settings.remove(DIALECT);
+            head = format!("{head}\nSET '{DIALECT}' = 'postgres';");
+        }
+        ExecuteRequest {
+            session: String::new(),
+            settings,
+            ..self.request(&format!("{head}\n{text}"))
+        }
     }
 
     async fn plan(&self, leader: &Leader, text: &BoundText) -> Result<Description> {
@@ -397,41 +451,6 @@ impl Drop for Session {
             drop(sessions(&leader).close_session(CloseSessionRequest { session }).await);
         });
     }
-}
-
-/// Returns whether a statement selects nothing but numbers and strings.
-fn is_constant(statement: &StatementText) -> bool {
-    let is_literal = |(index, token): (usize, &Token)| {
-        matches!(token, Token::Number(..) | Token::SingleQuotedString(_) | Token::Comma)
-            || statement.keyword(index) == Keyword::AS
-            || statement.keyword(index - 1) == Keyword::AS
-    };
-    statement.keyword(0) == Keyword::SELECT
-        && statement.text().len() <= CONSTANT_BYTES_MAX
-        && statement.tokens().enumerate().skip(1).all(is_literal)
-}
-
-/// Returns whether a statement may change the settings or the temporary objects of its session. Such
-/// a statement finishes before its warnings are delivered, so it must not wait for a job.
-fn may_change_session(statement: &StatementText) -> bool {
-    use Keyword::{ALTER, CREATE, DROP, MATERIALIZED, RESET, SET, TABLE};
-    match (statement.keyword(0), statement.keyword(1)) {
-        (CREATE | ALTER, MATERIALIZED) => false,
-        (CREATE, TABLE) => !may_be_unbounded(statement),
-        (first, _) => matches!(first, SET | RESET | CREATE | DROP | ALTER),
-    }
-}
-
-/// Returns whether a statement may start a job that writes a table and does not finish by itself. Only
-/// planning can rule that out for an INSERT with a SELECT.
-fn may_be_unbounded(statement: &StatementText) -> bool {
-    use Keyword::{BEGIN, CREATE, EXECUTE, INSERT, SELECT};
-    let first = statement.write_verb().unwrap_or(statement.keyword(0));
-    matches!(first, INSERT | EXECUTE | BEGIN | CREATE) && has_keyword(statement, SELECT)
-}
-
-fn has_keyword(statement: &StatementText, keyword: Keyword) -> bool {
-    statement.tokens().any(|token| matches!(token, Token::Word(word) if word.keyword == keyword))
 }
 
 async fn start(leader: Leader, request: ExecuteRequest, text: BoundText) -> Result<Execution> {

@@ -81,7 +81,7 @@ impl DecimalRules {
 
     fn name(self) -> &'static str {
         match self.0 {
-            Dialect::Default => DECIMAL_CHAIN_V2,
+            Dialect::Default | Dialect::Postgres => DECIMAL_CHAIN_V2,
             Dialect::Flink => FLINK_DECIMAL_CHAIN,
         }
     }

@@ -58,14 +58,12 @@ impl Digits {
         let flink = exact.reduced(FLINK_SCALE_MIN);
         match (dialect, op) {
             (Dialect::Flink, _) => flink,
-            (Dialect::Default, Operator::Divide) => {
-                Self { scale: flink.scale.max(base_scale), ..exact }
-            }
+            (_, Operator::Divide) => Self { scale: flink.scale.max(base_scale), ..exact },
             // The extra integer digit is needed only if the product is rounded.
-            (Dialect::Default, Operator::Multiply) if exact.precision() > PRECISION_MAX + 1 => {
+            (_, Operator::Multiply) if exact.precision() > PRECISION_MAX + 1 => {
                 exact.reduced(PRODUCT_SCALE_MIN)
             }
-            (Dialect::Default, _) => exact,
+            _ => exact,
         }
         .capped()
     }

@@ -2,7 +2,7 @@
 
 mod binary_length;
 mod numbers;
-mod parsing;
+pub(crate) mod parsing;
 pub(crate) mod text;
 mod times;
 
@@ -145,7 +145,7 @@ impl CastFunction {
 impl ScalarUDFImpl for CastFunction {
     fn name(&self) -> &'static str {
         match self.dialect {
-            Dialect::Default => CAST_V2,
+            Dialect::Default | Dialect::Postgres => CAST_V2,
             Dialect::Flink => FLINK_CAST,
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn float<F: FromStr>(text: &str) -> Option<F> {
 
 /// Parses a decimal with an optional exponent, and rounds it half away from zero. Returns `None` if
 /// it is malformed or does not fit.
-pub(super) fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
+pub(crate) fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     let text = text.trim_ascii();
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {

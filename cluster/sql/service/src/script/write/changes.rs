@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, Int8Array, RecordBatch};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, Int8Array, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
-use rainstorm_engine::Result;
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::batch::columns::cast_to_field;
 use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter};
+use rainstorm_engine::{Error, Result};
 use rainstorm_planner::write::{ChangeQuery, WritePlan};
 
-use super::errors::{failed, null_value};
+use super::errors::{failed, failed_check, null_value};
 use super::queries::{HeldRows, Queries};
 use crate::events::Stop;
 
@@ -86,7 +86,7 @@ fn table_rows(plan: &WritePlan, columns: &[ArrayRef]) -> Result<RecordBatch> {
     RecordBatch::try_new(Arc::clone(schema), columns.collect::<Result<_>>()?).map_err(failed)
 }
 
-/// Returns new rows of the table, unless one has NULL in a NOT NULL column.
+/// Returns new rows of the table, unless one violates NOT NULL or a CHECK.
 pub(super) fn new_rows(plan: &WritePlan, columns: &[ArrayRef]) -> Result<RecordBatch, Stop> {
     for column in &plan.required {
         let nulls = columns[*column].logical_nulls().filter(|nulls| nulls.null_count() > 0);
@@ -96,7 +96,15 @@ pub(super) fn new_rows(plan: &WritePlan, columns: &[ArrayRef]) -> Result<RecordB
             return Err(null_value(&plan.table, *column, &rows, row));
         }
     }
-    Ok(table_rows(plan, columns)?)
+    let rows = table_rows(plan, columns)?;
+    for (name, condition) in &plan.checks {
+        let met = condition.evaluate(&rows).and_then(|met| met.into_array(rows.num_rows()));
+        let met = met.map_err(Error::of_query)?;
+        if let Some(row) = met.as_boolean().iter().position(|is_met| is_met == Some(false)) {
+            return Err(failed_check(&plan.table, name, &rows, row));
+        }
+    }
+    Ok(rows)
 }
 
 /// A batch of a [`ChangeQuery`].

@@ -29,6 +29,21 @@ pub(super) fn null_value(
     with_state(sql_state::NOT_NULL_VIOLATION, message)
 }
 
+pub(super) fn failed_check(table: &Definition, name: &str, rows: &RecordBatch, row: usize) -> Stop {
+    let (row, table) = (row_text(rows, row), &table.name);
+    let message =
+        format!("the new row ({row}) of table '{table}' violates check constraint '{name}'");
+    with_state(sql_state::CHECK_VIOLATION, message)
+}
+
+/// Converts the error of a commit to the timeline.
+pub(in crate::script) fn commit_failed(error: Error) -> Stop {
+    match error {
+        Error::External { message, .. } => with_state(sql_state::RESOLUTION_UNKNOWN, message),
+        other => other.into(),
+    }
+}
+
 /// `key` is the result of [`key_text`], if the key is known.
 pub(super) fn duplicate_key(table: &Definition, key: Option<String>) -> Stop {
     let key = key.unwrap_or_else(|| format!("({})", table.key_names().join(", ")));

@@ -9,6 +9,8 @@
 //! - `keys`: sets of keys, and the check of an enforced key
 //! - `errors`: the violations of constraints
 //! - `locks`: the locks of single keys
+//! - `isolation`: waits for the rows that transactions have locked
+//! - `sequences`: the values of identity columns
 //! - `writer`: locks the table, and commits
 //! - `values`: repeats an INSERT … VALUES without planning it
 //! - `restored`: keeps a restored script from writing twice
@@ -16,10 +18,12 @@
 mod changes;
 mod conflicts;
 mod errors;
+mod isolation;
 mod keys;
 pub(crate) mod locks;
 mod queries;
 mod restored;
+pub(crate) mod sequences;
 pub(crate) mod values;
 mod writer;
 
@@ -31,14 +35,16 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_planner::script::Step;
-use rainstorm_planner::write::WritePlan;
+use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
 
 use self::changes::Collected;
+pub(in crate::script) use self::errors::commit_failed;
 use self::queries::job_rows;
-use self::writer::{Prepared, Writer, confirmation, offload};
+use self::writer::{Prepared, Writer, confirmation};
+pub(in crate::script) use self::writer::{flush_versions, offload};
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
@@ -57,15 +63,24 @@ impl ScriptRun {
         if self.has_passed(number).await? {
             return send(events, not_repeated(plan.kind.verb())).await;
         }
-        let permit = self.scripts.statements.queries.admit(self.user.as_ref())?;
-        let prepare = self.prepare_write(plan, (number, job), events).boxed();
-        let (writer, mut prepared) = self.waiting(timeout, events, prepare).await?;
-        let (count, returned) = (prepared.count, std::mem::take(&mut prepared.returned));
-        let replaced = prepared.replaced;
-        // From here on, a timeout must not report a statement as failed that has been committed.
-        writer.commit(prepared).await?;
-        self.note_write();
-        drop(permit);
+        let apply = async {
+            let _permit = self.scripts.statements.queries.admit(self.user.as_ref())?;
+            let prepare = self.prepare_write(plan, (number, job), events).boxed();
+            let (writer, mut prepared) = self.waiting(timeout, events, prepare).await?;
+            let outcome =
+                (prepared.count, prepared.replaced, std::mem::take(&mut prepared.returned));
+            // From here on, a timeout must not report a statement as failed that has been committed.
+            writer.commit(prepared).await?.inspect(|_| self.note_write());
+            Ok::<_, Stop>((writer, outcome))
+        };
+        let (writer, (count, replaced, returned)) = match self.transaction() {
+            Some(transaction) => {
+                let _turn = transaction.turn.lock().await;
+                transaction.check_not_aborted()?;
+                apply.await.inspect_err(|_| _ = transaction.rewind(true))?
+            }
+            None => apply.await?,
+        };
         let mut warnings = lock(&writer.queries.notes).take_warnings(true);
         warnings.extend((replaced > 0).then(|| {
             format!(
@@ -92,30 +107,50 @@ impl ScriptRun {
 
     async fn prepare_write(
         &self,
-        mut plan: WritePlan,
-        (number, job): (usize, Option<Step>),
+        plan: WritePlan,
+        (number, mut job): (usize, Option<Step>),
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
-        let (scripts, mut locks) = (&self.scripts, None);
-        let timeline = scripts.timeline("this statement").await?;
-        if plan.kind.reads_table() {
-            locks = Some(Box::pin(writer::lock_alone(&timeline, &mut plan)).await?);
-            Box::pin(scripts.check_not_followed(&plan.table)).await?;
-            // Its queries must see every change of the locked tables.
-            self.reader().floor.raise(timeline.now());
+        let (scripts, timeline) = (&self.scripts, self.scripts.timeline("this statement").await?);
+        let planned =
+            Writer::new(scripts, Arc::new(plan), timeline, self.transaction(), self.limits);
+        self.pin_transaction().boxed().await?;
+        loop {
+            let (mut plan, mut locks) = (WritePlan::clone(&planned.plan), None);
+            if plan.kind.reads_table() {
+                locks = Some(Box::pin(writer::lock_alone(&planned.timeline, &mut plan)).await?);
+                if plan.kind != WriteKind::Lock {
+                    Box::pin(scripts.check_not_followed(&plan.table)).await?;
+                }
+                // Its queries must see every change of the locked tables.
+                self.reader().floor.raise(planned.timeline.now());
+            }
+            let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
+            let writer = planned.with_queries(plan, context);
+            let rows = match job.take() {
+                Some(job) => self.collect_from_job(&writer, (number, job), events).boxed().await?,
+                None => offload(writer.clone().collect_from_query()).await?,
+            };
+            let own = writer.clone();
+            let Some(locks) = locks else {
+                let prepared = own.prepare_insert(rows, scripts.key_locks.clone());
+                return Ok((writer, offload(prepared).await?));
+            };
+            let prepared = offload(async move {
+                match own.claim(&rows.removed, &rows.added).await? {
+                    Some(row) => Ok(Err(row)),
+                    None => own.prepare(rows, locks).await.map(Ok),
+                }
+            });
+            match prepared.await? {
+                Ok(prepared) => return Ok((writer, prepared)),
+                Err(_) if writer.plan.has_job() => {
+                    return Err(writer.locked("the job of this statement cannot be repeated"));
+                }
+                // The row may have changed by then, so the statement starts again.
+                Err(row) => writer.wait_for(row).await?,
+            }
         }
-        let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
-        let writer = Writer::new(Arc::new(plan), timeline, context);
-        let collected = match job {
-            Some(job) => self.collect_from_job(&writer, (number, job), events).boxed().await?,
-            None => offload(writer.clone().collect_from_query()).await?,
-        };
-        let locks = match locks {
-            Some(locks) => locks,
-            None => Box::pin(writer.lock_for(&collected, &scripts.key_locks)).await?,
-        };
-        let prepared = offload(writer.clone().prepare(collected, locks)).await?;
-        Ok((writer, prepared))
     }
 
     async fn collect_from_job(

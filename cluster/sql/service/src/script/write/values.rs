@@ -7,6 +7,7 @@ use std::num::NonZero;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use lru::LruCache;
 use rainstorm_base::sync::lock;
@@ -14,13 +15,14 @@ use rainstorm_engine::batch::size::row_bytes;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
 use rainstorm_planner::script::Step;
+use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::user::{Role, USER};
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Progress};
 use rainstorm_timeline::Timestamp;
 
-use super::changes::new_rows;
+use super::errors::failed;
 use super::writer::{Writer, confirmation, offload};
 use crate::events::{Events, Stop, send};
 use crate::planning::Planned;
@@ -54,6 +56,7 @@ struct InsertPlan {
     role: Option<Role>,
     write: Arc<WritePlan>,
     timeout: Option<Duration>,
+    limits: TransactionLimits,
 }
 
 /// The outcome of an INSERT.
@@ -81,6 +84,7 @@ impl Scripts {
                 role: planned.user.as_ref().map(|user| user.role),
                 write: Arc::new(write),
                 timeout: planned.timeouts.first().copied().flatten(),
+                limits: planned.transaction_limits(),
             };
             lock(&self.inserts.0).put(key, Arc::new(plan));
         }
@@ -142,19 +146,19 @@ impl Scripts {
         else {
             return Ok(None);
         };
-        let rows = new_rows(&plan.write, &columns)?;
+        let rows = RecordBatch::try_from_iter(columns.into_iter().map(|column| ("", column)))
+            .map_err(failed)?;
         let is_tiny = row_bytes(&rows) < TINY_BYTES;
-        let writer = Writer::new(Arc::clone(&plan.write), timeline, self.node.connectors.clone());
+        let writer = Writer::new(self, Arc::clone(&plan.write), timeline, None, plan.limits);
         let prepare = async {
             let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();
             let rows = if is_tiny { collect.await } else { offload(collect).await }?;
-            let guards = writer.lock_for(&rows, &self.key_locks).boxed().await?;
-            let prepare = writer.clone().prepare(rows, guards).boxed();
+            let prepare = writer.clone().prepare_insert(rows, self.key_locks.clone()).boxed();
             if is_tiny { prepare.await } else { offload(prepare).await }
         };
         let prepared = self.statements.with_timeout(plan.timeout, prepare.boxed()).await?;
         let count = prepared.count;
-        let at = writer.commit(prepared).await?;
+        let at = writer.commit(prepared).await?.unwrap_or_default();
         floor.raise(at);
         Ok(Some(Inserted { count, message: confirmation(&plan.write, count), at }))
     }

@@ -6,22 +6,26 @@ use arrow::compute::filter_record_batch;
 use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_engine::batch_query::tables_of;
 use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::managed::Part;
+use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
 use rainstorm_engine::connector::timeline::ManagedScan;
 use rainstorm_engine::hash::{hash_bytes, hash_keys};
 use rainstorm_engine::{Error, Result};
+use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::write::{ChangeQuery, Transient, WriteKind, WritePlan};
 use rainstorm_timeline::{Access, Locks, Timeline, Timestamp, Write};
 
 use super::changes::{ChangedRows, Changes, Collected, new_rows};
 use super::conflicts::Upsert;
-use super::errors::{duplicate_key, failed};
+use super::errors::{commit_failed, duplicate_key, failed};
 use super::keys::{KeySet, find_duplicate, resolve};
 use super::locks::{KeyLocks, LockedKeys};
 use super::queries::{HeldRows, Queries, Rows};
-use crate::events::{Stop, with_state};
+use super::sequences::Sequences;
+use crate::events::Stop;
 use crate::own_thread::on_own_thread;
-use crate::sql_state;
+use crate::script::Scripts;
+use crate::script::transaction::row_locks::Owner;
+use crate::script::transaction::state::{Transaction, check_size};
 
 /// An INSERT of more rows locks its table instead of their keys.
 const LOCKED_KEYS_MAX: usize = 4096;
@@ -31,7 +35,12 @@ const LOCKED_KEYS_MAX: usize = 4096;
 pub(super) struct Writer {
     pub(super) plan: Arc<WritePlan>,
     pub(super) queries: Arc<Queries>,
-    timeline: Arc<Timeline>,
+    pub(super) timeline: Arc<Timeline>,
+    sequences: Arc<Sequences>,
+    pub(super) transaction: Option<Arc<Transaction>>,
+    /// The row locks of its transaction, or its own.
+    pub(super) locks: Arc<Owner>,
+    pub(super) limits: TransactionLimits,
 }
 
 /// What keeps the rows from changing on which a statement depends.
@@ -74,11 +83,33 @@ pub(super) async fn lock_alone(timeline: &Arc<Timeline>, plan: &mut WritePlan) -
 
 impl Writer {
     pub(super) fn new(
+        scripts: &Scripts,
         plan: Arc<WritePlan>,
         timeline: Arc<Timeline>,
-        context: ConnectorContext,
+        transaction: Option<Arc<Transaction>>,
+        limits: TransactionLimits,
     ) -> Self {
-        Self { queries: Arc::new(Queries::new(context, plan.memory_budget_bytes)), plan, timeline }
+        let own = || Arc::new(Owner::new(&scripts.transactions.rows));
+        let locks = transaction.as_ref().map_or_else(own, |it| Arc::clone(&it.locks));
+        let queries =
+            Arc::new(Queries::new(scripts.node.connectors.clone(), plan.memory_budget_bytes));
+        let sequences = Arc::clone(&scripts.sequences);
+        Self { plan, queries, timeline, sequences, transaction, locks, limits }
+    }
+
+    /// Returns a writer for a plan whose queries have been prepared, with the context of their sources.
+    pub(super) fn with_queries(&self, plan: WritePlan, context: ConnectorContext) -> Self {
+        let queries = Arc::new(Queries::new(context, plan.memory_budget_bytes));
+        Self { plan: Arc::new(plan), queries, ..self.clone() }
+    }
+
+    /// Returns the table with all committed changes, and those of the statement's transaction.
+    pub(super) fn latest(&self) -> Result<Snapshot> {
+        let rows = self.timeline.latest(self.plan.table.url())?;
+        Ok(match &self.transaction {
+            Some(transaction) => transaction.with_own_changes(rows),
+            None => rows,
+        })
     }
 
     /// Runs the query of an INSERT, an UPDATE or a DELETE.
@@ -97,15 +128,16 @@ impl Writer {
     pub(super) async fn collect_inserted(self, mut source: Rows) -> Result<Collected, Stop> {
         let (plan, mut changes) = (&*self.plan, Changes::new(&self.plan, &self.queries));
         while let Some(rows) = source.try_next().await? {
-            let rows = new_rows(plan, rows.columns())?;
+            let mut columns = rows.columns().to_vec();
+            Box::pin(self.sequences.fill(plan, &mut columns, &self.queries.context)).await?;
+            let rows = new_rows(plan, &columns)?;
             if plan.kind != WriteKind::Upsert {
                 changes.affect(&rows, None)?;
             }
             changes.add(rows).await?;
         }
         if plan.kind == WriteKind::Overwrite {
-            let table = self.timeline.latest(plan.table.url())?;
-            let mut present = table.read(&plan.table.schema, &self.queries.context);
+            let mut present = self.latest()?.read(&plan.table.schema, &self.queries.context);
             while let Some(rows) = present.try_next().await? {
                 changes.remove(rows).await?;
             }
@@ -133,8 +165,24 @@ impl Writer {
         Ok(changes.finish().await?)
     }
 
+    /// Locks the rows of an INSERT, and prepares it.
+    pub(super) async fn prepare_insert(
+        self,
+        rows: Collected,
+        key_locks: KeyLocks,
+    ) -> Result<Prepared, Stop> {
+        loop {
+            let guards = Box::pin(self.lock_for(&rows, &key_locks)).await?;
+            let Some(row) = self.claim(&[], &rows.added).await? else {
+                return self.prepare(rows, guards).await;
+            };
+            drop(guards);
+            self.wait_for(row).await?;
+        }
+    }
+
     /// Takes the locks of an INSERT: it shares its table with other INSERTs, and holds its keys alone.
-    pub(super) async fn lock_for(&self, rows: &Collected, key_locks: &KeyLocks) -> Result<Guards> {
+    async fn lock_for(&self, rows: &Collected, key_locks: &KeyLocks) -> Result<Guards> {
         let hashes = self.key_hashes(&rows.added)?;
         let access = if hashes.is_some() { Access::Insert } else { Access::Update };
         let tables = self.timeline.lock(&[(Arc::clone(&self.plan.table), access)]).await?;
@@ -167,14 +215,18 @@ impl Writer {
         guards: Guards,
     ) -> Result<Prepared, Stop> {
         let (plan, queries, timeline) = (&*self.plan, &*self.queries, &self.timeline);
-        let url = plan.table.url();
         if plan.kind == WriteKind::Upsert {
-            let upsert = Upsert { plan, queries, timeline, table: &timeline.latest(url)? };
+            let upsert = Upsert { plan, queries, timeline, table: &self.latest()? };
             rows = Box::pin(upsert.apply(&rows.added)).await?;
+            if plan.changes_key() && self.claim(&[], &rows.added).await?.is_some() {
+                return Err(self.locked("ON CONFLICT does not wait for a key that it assigns"));
+            }
         }
+        Box::pin(self.check_unchanged(&rows.removed)).await?;
+        rows.removed.retain(|_| plan.kind != WriteKind::Lock);
         let is_insert = matches!(plan.kind, WriteKind::Insert | WriteKind::Overwrite);
         let (parts, replaced) = if !plan.table.key.is_empty() && (is_insert || plan.changes_key()) {
-            let table = timeline.latest(url)?;
+            let table = self.latest()?;
             let (parts, replaced) = resolve(timeline, &table, &rows, &queries.context).await?;
             if plan.is_enforced && replaced > 0 {
                 // The search may lack memory, and the statement fails either way.
@@ -197,27 +249,48 @@ impl Writer {
         Ok(Prepared { write, guards, count: rows.count, replaced, returned })
     }
 
-    /// Commits the changes, and returns their timestamp.
-    pub(super) async fn commit(&self, prepared: Prepared) -> Result<Timestamp, Stop> {
+    /// Commits the changes, and returns their timestamp. In a transaction it only keeps them.
+    pub(super) async fn commit(&self, prepared: Prepared) -> Result<Option<Timestamp>, Stop> {
         let Prepared { write, guards, .. } = prepared;
-        let (url, guards) = (self.plan.table.url(), Arc::new(guards));
-        let written = self.timeline.write(url, write, Arc::clone(&guards)).await;
-        // A flush writes only the last row of each key, so it must precede the key's next change.
-        if self.plan.has_versions
-            && written.is_ok()
-            && let Err(error) = self.timeline.flush_where(|it| it == url).boxed().await
-        {
-            tracing::warn!(url, %error, "a temporal join may miss a version of this table");
+        if let Some(transaction) = &self.transaction {
+            let (writer, parts) = (self.clone(), write.parts);
+            let write = Write { parts: offload(writer.load(parts)).await?, ..write };
+            return transaction.add(&self.plan, write, self.limits.bytes_max).map(|()| None);
         }
-        written.map_err(|error| match error {
-            Error::External { message, .. } => with_state(sql_state::RESOLUTION_UNKNOWN, message),
-            other => other.into(),
-        })
+        let (url, guards) = (self.plan.table.url(), Arc::new((guards, Arc::clone(&self.locks))));
+        let at =
+            self.timeline.write(url, write, Arc::clone(&guards)).await.map_err(commit_failed)?;
+        if self.plan.has_versions {
+            flush_versions(&self.timeline, url).await;
+        }
+        Ok(Some(at))
+    }
+
+    /// Reads parts into memory.
+    async fn load(self, parts: Vec<Part>) -> Result<Vec<Part>, Stop> {
+        let (mut loaded, mut bytes) = (Vec::new(), 0);
+        for part in parts {
+            let mut batches = part.read(&self.plan.table.schema, &self.queries.context);
+            while let Some(batch) = batches.try_next().await? {
+                bytes += batch.memory_bytes();
+                check_size(bytes, self.limits.bytes_max)?;
+                loaded.push(Part::Rows(batch));
+            }
+        }
+        Ok(loaded)
+    }
+}
+
+/// Writes the changes of a table with versions to its files. A flush writes only the last row of each
+/// key, so it must precede the key's next change.
+pub(in crate::script) async fn flush_versions(timeline: &Arc<Timeline>, url: &str) {
+    if let Err(error) = timeline.flush_where(|it| it == url).boxed().await {
+        tracing::warn!(url, %error, "a temporal join may miss a version of this table");
     }
 }
 
 /// Runs work on rows outside the threads that serve Raft and RPC.
-pub(super) fn offload<T: Send + 'static>(
+pub(in crate::script) fn offload<T: Send + 'static>(
     work: impl Future<Output = Result<T, Stop>> + Send + 'static,
 ) -> impl Future<Output = Result<T, Stop>> {
     on_own_thread(work.boxed().map(Ok)).map(|ended| ended?)
@@ -226,7 +299,9 @@ pub(super) fn offload<T: Send + 'static>(
 /// Returns the message that a client shows after a statement.
 pub(super) fn confirmation(plan: &WritePlan, count: u64) -> String {
     match plan.kind {
-        WriteKind::Update | WriteKind::Delete => format!("{} {count}", plan.kind.verb()),
+        WriteKind::Update | WriteKind::Delete | WriteKind::Lock => {
+            format!("{} {count}", plan.kind.verb())
+        }
         _ => format!("INSERT {count} INTO {}", plan.table.name),
     }
 }

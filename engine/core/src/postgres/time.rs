@@ -4,18 +4,21 @@ use std::fmt::{self, Write};
 
 use chrono::{Datelike as _, NaiveDate};
 
-pub(super) const SECOND: i64 = 1_000_000;
-pub(super) const DAY: i64 = 86_400 * SECOND;
+/// A second in microseconds.
+pub const SECOND: i64 = 1_000_000;
+/// A day in microseconds.
+pub const DAY: i64 = 86_400 * SECOND;
 /// The binary forms count from 2000-01-01, which is this many days after 1970-01-01.
-pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub const EPOCH_DAYS: i32 = 10_957;
 
 /// Returns whether a day, counted from 1970, and the days beside it can be written.
-pub(super) fn is_in_range(days: i64) -> bool {
+#[must_use]
+pub fn is_in_range(days: i64) -> bool {
     days.unsigned_abs() < 90_000_000
 }
 
 /// Writes a date, or with `rest` a timestamp, and then its era if that is BC.
-pub(super) fn write_date<W: Write>(
+pub fn write_date<W: Write>(
     out: &mut W,
     days: i64,
     rest: impl FnOnce(&mut W) -> fmt::Result,
@@ -28,11 +31,7 @@ pub(super) fn write_date<W: Write>(
 }
 
 /// Writes microseconds since 1970 as a timestamp, at an offset in seconds if it is an instant.
-pub(super) fn write_timestamp(
-    out: &mut impl Write,
-    micros: i64,
-    offset: Option<i32>,
-) -> fmt::Result {
+pub fn write_timestamp(out: &mut impl Write, micros: i64, offset: Option<i32>) -> fmt::Result {
     let local = micros.saturating_add(i64::from(offset.unwrap_or(0)) * SECOND);
     write_date(out, local.div_euclid(DAY), |out| {
         out.write_char(' ')?;
@@ -49,7 +48,7 @@ pub(super) fn write_timestamp(
 }
 
 /// Writes microseconds as `[-]HH:MM:SS[.fraction]`.
-pub(super) fn write_time(out: &mut impl Write, micros: i64) -> fmt::Result {
+pub fn write_time(out: &mut impl Write, micros: i64) -> fmt::Result {
     let (seconds, mut fraction) = ((micros / SECOND).abs(), (micros % SECOND).abs());
     let sign = if micros < 0 { "-" } else { "" };
     write!(out, "{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
@@ -63,22 +62,21 @@ pub(super) fn write_time(out: &mut impl Write, micros: i64) -> fmt::Result {
     write!(out, ".{fraction:0digits$}")
 }
 
-pub(super) fn write_interval(
-    out: &mut impl Write,
-    months: i32,
-    days: i32,
-    micros: i64,
-) -> fmt::Result {
-    let mut separator = "";
+/// Writes an interval such as `1 year 2 mons 3 days 04:05:06`.
+pub fn write_interval(out: &mut impl Write, months: i32, days: i32, micros: i64) -> fmt::Result {
+    // A part after a negative one always has its sign.
+    let (mut separator, mut plus) = ("", "");
     for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
         if count != 0 {
-            write!(out, "{separator}{count} {unit}{}", if count == 1 { "" } else { "s" })?;
-            separator = " ";
+            let (sign, plural) =
+                (if count > 0 { plus } else { "" }, if count == 1 { "" } else { "s" });
+            write!(out, "{separator}{sign}{count} {unit}{plural}")?;
+            (separator, plus) = (" ", if count < 0 { "+" } else { "" });
         }
     }
     if micros == 0 && !separator.is_empty() {
         return Ok(());
     }
-    out.write_str(separator)?;
+    write!(out, "{separator}{}", if micros > 0 { plus } else { "" })?;
     write_time(out, micros)
 }

@@ -1,14 +1,14 @@
 //! The state of one client, and the commands that change it.
-//!
-//! There are no transactions: each statement takes effect when it ends. BEGIN and COMMIT only decide
-//! how long cursors and portals stay open.
+
+mod notices;
+mod transaction;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{Field, Schema};
 use pgwire::messages::extendedquery::PortalSuspended;
-use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery};
 use rainstorm_base::sync::lock;
 use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_sql_service::service::error::{Result, StatementError};
@@ -20,8 +20,10 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use tokio::sync::OwnedSemaphorePermit;
 
+use self::notices::Notices;
+use self::transaction::Block;
 use super::catalog;
-use super::command::{Command, Ending};
+use super::command::Command;
 use super::copy::{self, Import};
 use super::cursor::{Cursor, Opened};
 use super::settings::Settings;
@@ -41,14 +43,10 @@ pub(super) struct Client {
     pub(super) statements: HashMap<String, Arc<Prepared>>,
     /// Each cursor, and whether it outlives its transaction.
     cursors: HashMap<String, (Cursor, bool)>,
-    transaction: Option<Transaction>,
+    block: Block,
+    notices: Notices,
     /// The COPY that the next messages belong to.
     pub(super) import: Option<Import>,
-}
-
-#[derive(Default)]
-struct Transaction {
-    has_written: bool,
 }
 
 /// A prepared statement.
@@ -82,21 +80,25 @@ impl Client {
             out,
             statements: HashMap::new(),
             cursors: HashMap::new(),
-            transaction: None,
+            block: Block::default(),
+            notices: Notices::default(),
             import: None,
         }
     }
 
-    pub(super) fn is_in_transaction(&self) -> bool {
-        self.transaction.is_some()
+    fn close_cursors_of_transaction(&mut self) {
+        self.cursors.retain(|_, (_, is_held)| *is_held);
+    }
+
+    /// Makes it get notices where PostgreSQL would differ.
+    pub(super) fn enable_notices(&mut self) {
+        self.notices.are_enabled = true;
     }
 
     /// Reports the settings that have changed, and that the next query may come.
     pub(super) async fn ready(&mut self) -> Result<()> {
         self.settings.report(&self.session, &mut self.out)?;
-        let is_open = self.is_in_transaction();
-        let status = if is_open { TransactionStatus::Transaction } else { TransactionStatus::Idle };
-        self.out.send(&ReadyForQuery::new(status))?;
+        self.out.send(&ReadyForQuery::new(self.status()))?;
         self.out.flush().await.map(|()| self.out.shrink())
     }
 
@@ -142,6 +144,8 @@ impl Client {
 
     /// Runs a command up to its first row, or to its end if it returns none.
     pub(super) async fn start(&mut self, command: &Command, values: &[Value]) -> Result<Started> {
+        self.check_not_aborted(command)?;
+        self.notices.about_command(command, &self.session, &mut self.out)?;
         let tag = match command {
             Command::Empty => return Ok(Started::Empty),
             Command::Sql(sql) => return self.start_sql(sql, values).await,
@@ -158,7 +162,7 @@ impl Client {
                 return Ok(Started::Done(format!("COPY {rows}")));
             }
             Command::CopyIn(table, format) => {
-                self.transaction.iter_mut().for_each(|it| it.has_written = true);
+                self.block.has_written = true;
                 let zone = Settings::zone(&self.session);
                 let import = Import::start((table, format), zone, &mut self.session, &mut self.out);
                 self.import = Some(Box::pin(import).await?);
@@ -174,27 +178,15 @@ impl Client {
                 self.cursors.retain(|open, _| name.as_ref().is_some_and(|name| name != open));
                 "CLOSE CURSOR"
             }
-            Command::Begin => {
-                self.transaction.get_or_insert_default();
-                "BEGIN"
-            }
-            Command::End(ending) => self.end(*ending)?,
-            Command::Set(name, value) => {
-                self.settings.set(&mut self.session, name, value.as_deref()).await?;
-                if value.is_some() { "SET" } else { "RESET" }
+            Command::Control(control, sql) => Box::pin(self.control(*control, sql)).await?,
+            Command::Set(name, value) | Command::SetLocal(name, value) => {
+                let is_local = matches!(command, Command::SetLocal(..));
+                Box::pin(self.set(name, value.as_deref(), is_local)).await?;
+                if value.is_some() || is_local { "SET" } else { "RESET" }
             }
             Command::Deallocate(name) => self.deallocate(name.as_deref()).map(|()| "DEALLOCATE")?,
-            Command::ResetAll => {
-                for reset in StatementText::split("RESET")? {
-                    self.session.execute(&reset, &[]).await?;
-                }
-                self.settings.reset_all(&mut self.session).await.map(|()| "RESET")?
-            }
-            Command::DiscardAll => {
-                (self.cursors, self.statements) = Default::default();
-                self.session = Session::open(&self.leaders);
-                self.settings.reset_all(&mut self.session).await.map(|()| "DISCARD ALL")?
-            }
+            Command::ResetAll => Box::pin(self.reset_all()).await.map(|()| "RESET")?,
+            Command::DiscardAll => Box::pin(self.discard_all()).await.map(|()| "DISCARD ALL")?,
             Command::Accepted(tag) => tag,
         };
         Ok(Started::Done(tag.to_owned()))
@@ -241,7 +233,16 @@ impl Client {
 
     async fn execute(&mut self, sql: &StatementText, values: &[Value]) -> Result<Execution> {
         if catalog::answers(sql) {
-            return catalog::execute(sql, values, &mut self.session, &self.settings).await;
+            let (execution, assignments) =
+                catalog::execute(sql, values, &mut self.session, &self.settings).await?;
+            for it in assignments {
+                let name = super::settings::known(&it.name).ok_or_else(|| {
+                    let message = format!("unrecognized configuration parameter \"{}\"", it.name);
+                    StatementError::new(sql_state::INVALID_PARAMETER_VALUE, message)
+                })?;
+                Box::pin(self.set(name, Some(&it.value), it.is_local)).await?;
+            }
+            return Ok(execution);
         }
         self.session.execute(sql, values).await
     }
@@ -251,19 +252,20 @@ impl Client {
         let reads =
             matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE | FLUSH);
         let execution = self.execute(sql, values).await?;
-        if let Some(transaction) = &mut self.transaction {
-            transaction.has_written |= !reads && !sql.is_query();
-        }
+        self.block.has_written |= !reads && !sql.is_query();
         Ok(match Cursor::open(execution, &mut self.out).await? {
             Opened::Rows(mut cursor) => {
                 cursor.columns = without_values(cursor.columns, sql, values)?;
+                self.notices.about_names(sql, &cursor.columns, &self.session, &mut self.out)?;
                 // An unbounded INSERT returns the id of its job, as a query would.
                 let is_returning = |it: &Token| it.to_string().eq_ignore_ascii_case("RETURNING");
                 let verb = write_tag(sql).filter(|_| sql.tokens().any(is_returning));
                 cursor.verb = verb.unwrap_or(cursor.verb);
                 Started::Rows(cursor)
             }
-            Opened::Finished { rows_written } => Started::Done(tag_of(sql, rows_written)),
+            Opened::Finished { rows_written } => {
+                Started::Done(tag_of(sql, rows_written, self.session.is_postgres()))
+            }
         })
     }
 
@@ -303,17 +305,21 @@ impl Client {
         Ok(())
     }
 
-    fn end(&mut self, ending: Ending) -> Result<&'static str> {
-        let has_written = self.transaction.as_ref().is_some_and(|it| it.has_written);
-        if has_written && ending != Ending::Commit {
-            let text = "ROLLBACK cannot undo a write: each statement takes effect when it ends";
-            self.out.warning(text)?;
+    async fn reset_all(&mut self) -> Result<()> {
+        for reset in StatementText::split("RESET")? {
+            self.session.execute(&reset, &[]).await?;
         }
-        if ending != Ending::ToSavepoint {
-            self.transaction = None;
-            self.cursors.retain(|_, (_, is_held)| *is_held);
+        self.settings.reset_all(&mut self.session).await
+    }
+
+    async fn discard_all(&mut self) -> Result<()> {
+        if self.session.transaction().is_some() {
+            let message = "DISCARD ALL cannot run inside a transaction";
+            return Err(StatementError::new(sql_state::ACTIVE_TRANSACTION, message));
         }
-        Ok(if ending == Ending::Commit { "COMMIT" } else { "ROLLBACK" })
+        (self.cursors, self.statements) = Default::default();
+        self.session = Session::open(&self.leaders);
+        self.settings.reset_all(&mut self.session).await
     }
 }
 
@@ -345,7 +351,7 @@ impl Prepared {
 
 fn types_of(columns: Option<&Columns>) -> Vec<Type> {
     let fields = columns.into_iter().flat_map(|columns| columns.schema.fields());
-    fields.map(|field| Type::of_arrow(field.data_type())).collect()
+    fields.map(|field| Type::of_field(field)).collect()
 }
 
 /// Renames the columns that are named after the value of a parameter, as PostgreSQL names them.
@@ -376,7 +382,7 @@ fn write_tag(sql: &StatementText) -> Option<&'static str> {
 }
 
 /// Returns the tag of a statement without a result, such as `CREATE TABLE`.
-fn tag_of(sql: &StatementText, rows_written: u64) -> String {
+fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
     if let Some(words) = write_tag(sql) {
         return format!("{words} {rows_written}");
     }
@@ -389,6 +395,10 @@ fn tag_of(sql: &StatementText, rows_written: u64) -> String {
     });
     match (words.first().map_or("", String::as_str), kind) {
         ("EXECUTE" | "BEGIN", _) => format!("INSERT 0 {rows_written}"),
+        ("CREATE", Some("TABLE")) if is_postgres && rows_written > 0 => {
+            format!("SELECT {rows_written}")
+        }
+        ("REFRESH", Some(kind)) if is_postgres => format!("REFRESH {kind}"),
         ("TRUNCATE", _) => "TRUNCATE TABLE".to_owned(),
         (verb @ ("CREATE" | "DROP" | "ALTER" | "STOP"), Some(kind)) => format!("{verb} {kind}"),
         (verb, _) => verb.to_owned(),

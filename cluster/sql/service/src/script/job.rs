@@ -1,0 +1,98 @@
+//! Runs the job of a step, and reports its start, its rows and its outcome to the client.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_jobs::JobState;
+use rainstorm_planner::script::JobPlan;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{JobStarted, RowsFinished};
+use tokio::sync::mpsc;
+
+use super::stop::CancelledWithScript;
+use super::{QUEUED_ROWS, ScriptRun};
+use crate::events::{Events, Stop, rows_started, send};
+use crate::planning::is_durable;
+use crate::show::analyze;
+
+/// A step's running job.
+pub(super) struct StartedJob {
+    number: usize,
+    plan: JobPlan,
+    job: CancelledWithScript,
+    /// The rows for the client.
+    results: mpsc::Receiver<Bytes>,
+    /// Keeps the files current that the job follows.
+    followed: Vec<Arc<()>>,
+}
+
+impl ScriptRun {
+    pub(super) async fn job(
+        &self,
+        number: usize,
+        plan: JobPlan,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let running = self.begin(number, plan, zone, events).await?;
+        self.finish(running, events).await
+    }
+
+    /// Starts a job and announces it to the client.
+    pub(super) async fn begin(
+        &self,
+        number: usize,
+        mut plan: JobPlan,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<StartedJob, Stop> {
+        let is_restored = self.restored.contains_key(&number);
+        let followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        for warning in &plan.warnings {
+            send(events, Event::Warning(warning.clone())).await?;
+        }
+        let (rows, results) = mpsc::channel(QUEUED_ROWS);
+        let job = self.start(number, &plan, plan.query.is_some().then_some(rows)).await?;
+        let job = CancelledWithScript(job);
+        let job_id = job.0.id.as_str().to_owned();
+        let restored = if is_durable(&plan) { number } else { 0 };
+        let started = JobStarted { job_id, bounded: plan.bounded, ..self.job_started(restored) };
+        send(events, Event::JobStarted(started)).await?;
+        if let Some(query) = plan.query.as_ref().filter(|_| !plan.analyzed) {
+            let schema = with_shown_zone(&query.schema, zone);
+            send(events, rows_started(&schema, Some(query), plan.bounded)?).await?;
+        }
+        Ok(StartedJob { number, plan, job, results, followed })
+    }
+
+    /// Forwards a job's rows and progress until it ends, then reports the outcome.
+    pub(super) async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
+        let StartedJob { number, plan, job, results, followed: _followed } = running;
+        let job = &*job.0;
+        let (state, failure) = self.follow(job, &plan, results, events).await?;
+        send(events, Event::Progress(job.progress())).await?;
+        match (state, failure) {
+            (JobState::Finished, _) => {}
+            (_, Some(failure)) => return Err(failure.into()),
+            (_, None) => return Err(Stop::Cancelled(job.id.clone())),
+        }
+        if is_durable(&plan) {
+            self.note_write();
+            self.forget(number, &job.id).await;
+        }
+        if plan.analyzed {
+            return analyze::job(job, events).await;
+        }
+        if plan.query.is_some() {
+            return send(events, Event::RowsFinished(RowsFinished {})).await;
+        }
+        for warning in job.take_commit_warnings() {
+            send(events, Event::Warning(warning)).await?;
+        }
+        let tables = plan.inserts.join(", ");
+        let rows_out = job.progress().rows_out;
+        send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
+    }
+}

@@ -1,0 +1,172 @@
+//! Transactions. Their changes stay in the leader's memory until one record of the timeline commits
+//! them all. `docs/internals/transactions.md` has the design.
+//!
+//! - `steps`: BEGIN, COMMIT, ROLLBACK and savepoints
+//! - `reading`: what the statements of a transaction see
+//! - `state`: one transaction
+//! - `row_locks`: the locks that it holds until it ends
+
+mod reading;
+pub(in crate::script) mod row_locks;
+pub(in crate::script) mod state;
+mod steps;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use rainstorm_base::sync::lock;
+use rainstorm_base::time::ClockRef;
+use rainstorm_planner::script::Step;
+use rainstorm_planner::transaction::{self, TransactionStep};
+use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_timeline::Timeline;
+use tokio::sync::watch;
+
+use self::row_locks::{Owner, RowLocks};
+use self::state::Transaction;
+use super::{ScriptRun, Scripts};
+use crate::events::{Stop, with_state};
+use crate::sql_state;
+
+/// The open transactions of a leader.
+#[derive(Debug, Default)]
+pub(crate) struct Transactions {
+    open: Arc<Mutex<HashMap<String, Arc<Transaction>>>>,
+    pub(in crate::script) rows: Arc<RowLocks>,
+}
+
+/// The transaction in which a script is.
+#[derive(Debug, Clone, Default)]
+pub(in crate::script) enum Current {
+    #[default]
+    None,
+    /// Its session is in a transaction that the leader does not have.
+    Lost,
+    Open(Arc<Running>),
+}
+
+/// Keeps a transaction from being idle.
+#[derive(Debug)]
+pub(in crate::script) struct Running(Arc<Transaction>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.activity.send_modify(|activity| activity.running -= 1);
+    }
+}
+
+impl Current {
+    fn enter(transaction: &Arc<Transaction>) -> Self {
+        transaction.activity.send_modify(|activity| activity.running += 1);
+        Self::Open(Arc::new(Running(Arc::clone(transaction))))
+    }
+
+    pub(in crate::script) fn get(&self) -> Option<Arc<Transaction>> {
+        if let Self::Open(running) = self { Some(Arc::clone(&running.0)) } else { None }
+    }
+
+    /// Refuses the steps of a script if the transaction cannot continue, unless they start by ending it.
+    pub(in crate::script) fn admit(&self, steps: &[Step]) -> Result<(), Stop> {
+        use TransactionStep::{Commit, Rollback, RollbackTo};
+        match (self, steps.first()) {
+            (Self::None, _) | (_, Some(Step::Transaction(Commit | Rollback))) => Ok(()),
+            (Self::Lost, _) => Err(lost()),
+            (Self::Open(_), Some(Step::Transaction(RollbackTo(_)))) => Ok(()),
+            (Self::Open(running), _) => running.0.check_not_aborted(),
+        }
+    }
+
+    /// Aborts the transaction after an error.
+    pub(in crate::script) fn fail(&self) {
+        if let Self::Open(running) = self {
+            running.0.rewind(true);
+        }
+    }
+}
+
+impl Transactions {
+    /// Opens a transaction, which is rolled back if it is idle for too long.
+    fn begin(&self, id: String, timeline: Arc<Timeline>, clock: ClockRef) -> Current {
+        let (activity, mut changes) = watch::channel(state::Activity::default());
+        let transaction = Arc::new(Transaction {
+            id: id.clone(),
+            timeline,
+            locks: Arc::new(Owner::new(&self.rows)),
+            turn: tokio::sync::Mutex::default(),
+            activity,
+            state: Mutex::default(),
+        });
+        let (current, open) = (Current::enter(&transaction), Arc::downgrade(&self.open));
+        lock(&self.open).insert(id.clone(), transaction);
+        tokio::spawn(async move {
+            loop {
+                let activity = *changes.borrow_and_update();
+                let timeout = activity.idle_timeout.filter(|_| activity.running == 0);
+                tokio::select! {
+                    biased;
+                    changed = changes.changed() => changed.ok()?,
+                    () = clock.sleep(timeout.unwrap_or_default()), if timeout.is_some() => break,
+                }
+            }
+            tracing::warn!("a transaction is rolled back, because it has been idle for too long");
+            lock(&*open.upgrade()?).remove(&id).map(drop)
+        });
+        current
+    }
+
+    /// Rolls a transaction back as soon as its running scripts have ended. Returns whether it was open.
+    pub(crate) fn close(&self, id: &str) -> bool {
+        lock(&self.open).remove(id).is_some()
+    }
+}
+
+impl Scripts {
+    /// Returns the id of the transaction that a request's settings or its session name.
+    fn transaction_of(&self, request: &ExecuteRequest) -> Option<String> {
+        let given = request.settings.get(transaction::SETTING).map(String::as_str);
+        let of_session = || self.planner.sessions.get(&request.session)?.settings.transaction();
+        given.and_then(transaction::Transaction::parse).or_else(of_session).map(|open| open.id)
+    }
+
+    pub(in crate::script) fn enter_transaction(&self, request: &ExecuteRequest) -> Current {
+        let Some(id) = self.transaction_of(request) else { return Current::None };
+        lock(&self.transactions.open).get(&id).map_or(Current::Lost, Current::enter)
+    }
+}
+
+impl ScriptRun {
+    pub(super) fn transaction(&self) -> Option<Arc<Transaction>> {
+        lock(&self.transaction).get()
+    }
+
+    /// Leaves the transaction in which the script has stopped. `planned_end` says whether one of its
+    /// steps was to end a transaction.
+    pub(super) fn leave_transaction<T>(
+        &self,
+        request: &ExecuteRequest,
+        planned_end: bool,
+        ended: &Result<T, Stop>,
+    ) {
+        let current = std::mem::take(&mut *lock(&self.transaction));
+        let Some(transaction) = current.get() else { return };
+        transaction.activity.send_modify(|it| it.idle_timeout = self.limits.idle_timeout);
+        // A client also disconnects from a query by closing its cursor.
+        if matches!(ended, Err(Stop::Failed(_) | Stop::Cancelled(_))) {
+            current.fail();
+        }
+        if planned_end && self.scripts.transaction_of(request).as_ref() != Some(&transaction.id) {
+            self.scripts.transactions.close(&transaction.id);
+        }
+    }
+}
+
+/// Returns whether a step ends a transaction.
+pub(super) fn is_end(step: &Step) -> bool {
+    matches!(step, Step::Transaction(TransactionStep::Commit | TransactionStep::Rollback))
+}
+
+fn lost() -> Stop {
+    let message = "the transaction has been rolled back, because it exceeded \
+                   'transaction.idle-timeout' or the leader has changed; run it again";
+    with_state(sql_state::SERIALIZATION_FAILURE, message.to_owned())
+}

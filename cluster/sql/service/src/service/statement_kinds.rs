@@ -1,0 +1,47 @@
+//! What the tokens of a statement say about it before it is planned.
+
+use rainstorm_planner::prepared::StatementText;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
+
+/// The longest query of literals whose answer is kept.
+const CONSTANT_BYTES_MAX: usize = 256;
+
+/// Returns whether a statement selects nothing but numbers and strings.
+pub(super) fn is_constant(statement: &StatementText) -> bool {
+    let is_literal = |(index, token): (usize, &Token)| {
+        matches!(token, Token::Number(..) | Token::SingleQuotedString(_) | Token::Comma)
+            || statement.keyword(index) == Keyword::AS
+            || statement.keyword(index - 1) == Keyword::AS
+    };
+    statement.keyword(0) == Keyword::SELECT
+        && statement.text().len() <= CONSTANT_BYTES_MAX
+        && statement.tokens().enumerate().skip(1).all(is_literal)
+}
+
+/// Returns whether a statement may change the settings or the temporary objects of its session. Such
+/// a statement finishes before its warnings are delivered, so it must not wait for a job.
+pub(super) fn may_change_session(statement: &StatementText) -> bool {
+    use Keyword::{
+        ABORT, ALTER, BEGIN, COMMIT, CREATE, DROP, END, MATERIALIZED, RESET, ROLLBACK, SET, START,
+        STATEMENT, TABLE,
+    };
+    match (statement.keyword(0), statement.keyword(1)) {
+        (CREATE | ALTER, MATERIALIZED) | (BEGIN, STATEMENT) => false,
+        (BEGIN | START | COMMIT | END | ROLLBACK | ABORT, _) => true,
+        (CREATE, TABLE) => !may_be_unbounded(statement),
+        (first, _) => matches!(first, SET | RESET | CREATE | DROP | ALTER),
+    }
+}
+
+/// Returns whether a statement may start a job that writes a table and does not finish by itself. Only
+/// planning can rule that out for an INSERT with a SELECT.
+pub(super) fn may_be_unbounded(statement: &StatementText) -> bool {
+    use Keyword::{BEGIN, CREATE, EXECUTE, INSERT, SELECT};
+    let first = statement.write_verb().unwrap_or(statement.keyword(0));
+    matches!(first, INSERT | EXECUTE | BEGIN | CREATE) && has_keyword(statement, SELECT)
+}
+
+pub(super) fn has_keyword(statement: &StatementText, keyword: Keyword) -> bool {
+    statement.tokens().any(|token| matches!(token, Token::Word(word) if word.keyword == keyword))
+}

@@ -1,0 +1,41 @@
+//! The functions to which the planner translates PostgreSQL's functions, operators and casts.
+//!
+//! Users do not call them by these names. `planner/src/resolve/postgres/signatures.txt` says which
+//! call means which of them.
+
+mod arrays;
+mod date_input;
+mod dates;
+mod intervals;
+mod json;
+mod number_pattern;
+mod numbers;
+mod output;
+mod regexp;
+mod row;
+mod strings;
+
+use std::sync::Arc;
+
+use datafusion::logical_expr::ScalarUDF;
+
+pub use self::intervals::parse_interval;
+
+/// The beginning of the names of these functions.
+pub(crate) const PREFIX: &str = "postgres_";
+
+pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    [
+        arrays::functions(),
+        date_input::functions(),
+        dates::functions(),
+        intervals::functions(),
+        json::functions(),
+        number_pattern::functions(),
+        numbers::functions(),
+        output::functions(),
+        regexp::functions(),
+        strings::functions(),
+    ]
+    .concat()
+}

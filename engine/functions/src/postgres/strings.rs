@@ -1,0 +1,146 @@
+//! Strings, bytes and UUIDs.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use datafusion::common::{Result, exec_datafusion_err, exec_err};
+use datafusion::logical_expr::ScalarUDF;
+use datafusion::sql::sqlparser::keywords::{
+    ALL_KEYWORDS, ALL_KEYWORDS_INDEX, RESERVED_FOR_COLUMN_ALIAS,
+};
+use rainstorm_core::postgres::uuid::canonical_uuid;
+
+use super::row::Takes::{Bytes, Int, Text, Texts};
+use super::row::{Row, check_size, invalid_input, strict, with_nulls};
+
+/// The length of a line of Base64.
+const BASE64_LINE: usize = 76;
+/// The reserved words that sqlparser allows as an alias.
+const RESERVED: &str = "all and any array as asc both case cast check column constraint create \
+    current_date current_user default desc distinct do else false for foreign grant in join left \
+    like not null on only or primary references right table then to true unique user using when \
+    window";
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![
+        strict("postgres_uuid", &[Text], |row| {
+            canonical_uuid(row.text(0)).map(Some).ok_or_else(|| invalid_input("uuid", row.text(0)))
+        }),
+        strict("postgres_bytes", &[Text], |row| match row.text(0).strip_prefix("\\x") {
+            Some(digits) => {
+                hex::decode(digits).map(Some).map_err(|_| invalid_input("bytea", digits))
+            }
+            None if row.text(0).contains('\\') => exec_err!("escapes in a bytea are not supported"),
+            None => Ok(Some(row.text(0).as_bytes().to_vec())),
+        }),
+        strict("postgres_fit", &[Text, Int], fit),
+        strict("postgres_byte_length", &[Bytes], |row| Ok(Some(row.bytes(0).len() as i64))),
+        strict("postgres_encode", &[Bytes, Text], encode),
+        strict("postgres_decode", &[Text, Text], |row| {
+            let text: String = row.text(0).split_whitespace().collect();
+            let bytes = match row.text(1).to_ascii_lowercase().as_str() {
+                "hex" => hex::decode(text).ok(),
+                "base64" => BASE64_STANDARD.decode(text).ok(),
+                other => return exec_err!("the encoding '{other}' is not supported"),
+            };
+            bytes.map(Some).ok_or_else(|| invalid_input(row.text(1), row.text(0)))
+        }),
+        strict("postgres_quote_ident", &[Text], |row| Ok(Some(quote_ident(row.text(0))))),
+        with_nulls("postgres_quote", &[Text], 0, |row| Ok(Some(quote(row.optional_text(0))))),
+        strict("postgres_quote_literal", &[Text], |row| Ok(Some(quote(Some(row.text(0)))))),
+        strict("postgres_format", &[Text, Texts], |row| {
+            format(row.text(0), &row.texts(1)).map(Some)
+        }),
+        strict("postgres_size", &[Int], |row| Ok(Some(pretty_size(row.int(0))))),
+    ]
+}
+
+/// Checks the length of a string for its column. Spaces beyond the length are dropped.
+fn fit(row: Row<'_>) -> Result<Option<String>> {
+    let (text, length) = (row.text(0), row.int(1));
+    let end = text.char_indices().nth(length as usize).map_or(text.len(), |(end, _)| end);
+    if text[end..].bytes().any(|byte| byte != b' ') {
+        return exec_err!(
+            "the value '{text:.100}' is too long for type character varying({length})"
+        );
+    }
+    Ok(Some(text[..end].to_owned()))
+}
+
+fn encode(row: Row<'_>) -> Result<Option<String>> {
+    match row.text(1).to_ascii_lowercase().as_str() {
+        "hex" => Ok(Some(hex::encode(row.bytes(0)))),
+        "base64" => {
+            let line = |bytes: &[u8]| {
+                let line = BASE64_STANDARD.encode(bytes);
+                if bytes.len() == BASE64_LINE / 4 * 3 { line + "\n" } else { line }
+            };
+            Ok(Some(row.bytes(0).chunks(BASE64_LINE / 4 * 3).map(line).collect()))
+        }
+        other => exec_err!("the encoding '{other}' is not supported"),
+    }
+}
+
+fn quote_ident(name: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '_';
+    let keyword = ALL_KEYWORDS.binary_search(&name.to_ascii_uppercase().as_str());
+    let is_reserved = RESERVED.split(' ').any(|word| word == name)
+        || keyword.is_ok_and(|at| RESERVED_FOR_COLUMN_ALIAS.contains(&ALL_KEYWORDS_INDEX[at]));
+    if name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(is_plain)
+        && !is_reserved
+    {
+        return name.to_owned();
+    }
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+fn quote(text: Option<&str>) -> String {
+    let Some(text) = text else { return "NULL".to_owned() };
+    let prefix = if text.contains('\\') { "E" } else { "" };
+    format!("{prefix}'{}'", text.replace('\'', "''").replace('\\', "\\\\"))
+}
+
+/// Fills the specifiers `%[position$][-][width]{s|I|L}`.
+fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
+    let invalid = || exec_datafusion_err!("FORMAT has an invalid specifier or too few arguments");
+    let (mut text, mut rest, mut next) = (String::new(), pattern, 0);
+    while let Some((before, after)) = rest.split_once('%') {
+        text.push_str(before);
+        let end = after.find(|it: char| !it.is_ascii_digit() && !"$-".contains(it));
+        let (options, after) = after.split_at(end.ok_or_else(invalid)?);
+        let kind = after.chars().next().ok_or_else(invalid)?;
+        rest = &after[kind.len_utf8()..];
+        if kind == '%' {
+            text.push('%');
+            continue;
+        }
+        let (position, width) =
+            options.split_once('$').map_or((None, options), |(at, width)| (Some(at), width));
+        next = position.map_or(Ok(next + 1), str::parse::<usize>).map_err(|_| invalid())?;
+        let value = match (kind, *values.get(next.wrapping_sub(1)).ok_or_else(invalid)?) {
+            ('s', value) => value.unwrap_or_default().to_owned(),
+            ('I', Some(name)) => quote_ident(name),
+            ('L', value) => quote(value),
+            _ => return Err(invalid()),
+        };
+        let padding = width.trim_start_matches('-').parse::<usize>().unwrap_or(0);
+        check_size(text.len().saturating_add(padding))?;
+        let padding = " ".repeat(padding.saturating_sub(value.chars().count()));
+        text.extend(if width.starts_with('-') { [value, padding] } else { [padding, value] });
+    }
+    Ok(text + rest)
+}
+
+fn pretty_size(bytes: i64) -> String {
+    if bytes.unsigned_abs() < 10 << 10 {
+        return format!("{bytes} bytes");
+    }
+    // Counts half units, to round at the end.
+    let (mut halves, mut units) = (bytes / 512, ["kB", "MB", "GB", "TB", "PB"].as_slice());
+    while halves.unsigned_abs() >= (20 << 10) - 1 && units.len() > 1 {
+        (halves, units) = (halves / 1024, &units[1..]);
+    }
+    format!("{} {}", i64::midpoint(halves, halves.signum()), units[0])
+}

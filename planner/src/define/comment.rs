@@ -1,0 +1,49 @@
+//! Applies COMMENT ON.
+
+use std::sync::Arc;
+
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::{is_own, layer};
+use crate::catalog::Relation;
+use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::session::Session;
+
+/// Sets or removes the comment of a relation of the session, or of one of its columns.
+pub(crate) fn set_comment(
+    session: &mut Session,
+    mut relation: Relation,
+    column: Option<&Ident>,
+    text: Option<String>,
+) -> Result<(), SqlError> {
+    let name = relation.name().to_owned();
+    if !is_own(session, &name) {
+        let message = format!("a script cannot change the comments of '{name}'");
+        return Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message));
+    }
+    let is_temporary = session.temporary.relation(&name).is_some();
+    let comment = match (&mut relation, column) {
+        (Relation::Table(table), None) => &mut Arc::make_mut(table).comment,
+        (Relation::View(view), None) => &mut Arc::make_mut(view).comment,
+        (Relation::Table(table), Some(Ident { value, span, .. })) => {
+            let columns = &mut Arc::make_mut(table).columns;
+            let similar = || columns.iter().position(|it| it.name.eq_ignore_ascii_case(value));
+            let Some(index) = columns.iter().position(|it| it.name == *value).or_else(similar)
+            else {
+                let message = format!("table '{name}' has no column '{value}'");
+                return Err(SqlError::at(SqlErrorCode::UnknownColumn, *span, message));
+            };
+            &mut columns[index].comment
+        }
+        (Relation::View(_), Some(column)) => {
+            return Err(unsupported(
+                column.span,
+                "a comment on a column of a view is not supported",
+            ));
+        }
+    };
+    *comment = text;
+    layer(session, is_temporary).replace_relation(&name, relation);
+    Ok(())
+}

@@ -1,0 +1,82 @@
+//! Plans the CHECK constraints and the identity columns of a table for a statement that changes rows.
+
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::physical_expr::PhysicalExpr;
+use sqlparser::ast::SetExpr;
+use sqlparser::tokenizer::Span;
+
+use crate::analyzer::analyze_expression;
+use crate::bind::bind_expression;
+use crate::catalog::TableDefinition;
+use crate::diagnose::from_datafusion;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::expression::expression_type;
+use crate::lower::physical;
+use crate::parse::pin::Pin;
+use crate::resolve::{parse_constraint, resolve_expression, written_columns};
+use crate::session::QueryContext;
+use crate::statement::{Identity, Insert, is_default};
+
+/// Binds the stored SQL of a CHECK to the physical columns of its table.
+///
+/// # Errors
+/// If it is not a condition on one row.
+pub(crate) fn bind_check(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    sql: &str,
+) -> Result<Arc<dyn PhysicalExpr>, SqlErrors> {
+    let pin = Pin { dialect: Some(table.dialect()), zone: None };
+    let session = context.session.with_semantics(pin.within(context.session.settings.semantics()));
+    let (context, schema) =
+        (QueryContext { session: &session, ..context }, table.physical_schema());
+    let expr = resolve_expression(context, &parse_constraint(sql, false)?, &schema)?;
+    if *expression_type(context, &expr, &schema)?.data_type() != DataType::Boolean {
+        let message = "a CHECK must be a condition";
+        return Err(SqlError::at(SqlErrorCode::Type, Span::empty(), message).into());
+    }
+    let bind = || {
+        let schema = DFSchema::try_from(Arc::clone(&schema))?;
+        let bound = bind_expression(context, &expr, &schema)?;
+        physical(&analyze_expression(bound, schema.clone(), context)?.0, &schema)
+    };
+    bind().map_err(|error| from_datafusion(&error, Span::empty()))
+}
+
+/// Returns the identity columns that an INSERT leaves out or sets to DEFAULT, which plans as NULL.
+/// `resolved` is the INSERT after name resolution.
+///
+/// # Errors
+/// If it has a value for a column that is GENERATED ALWAYS.
+pub(super) fn generated_columns(
+    table: &TableDefinition,
+    insert: &Insert,
+    resolved: &Insert,
+) -> Result<Vec<usize>, SqlError> {
+    let (written, mut generated) = (written_columns(table, resolved), Vec::new());
+    for (name, identity) in table.identities() {
+        let position = written.iter().position(|column| *column == name);
+        let defaults: Vec<bool> = match (position, &*insert.source.body) {
+            (None, _) => vec![true],
+            (Some(index), SetExpr::Values(values)) => values
+                .rows
+                .iter()
+                .map(|row| row.content.get(index).is_none_or(is_default))
+                .collect(),
+            (Some(_), _) => vec![false],
+        };
+        if identity == Identity::Always && defaults.contains(&false) {
+            return Err(always_generated(&name, insert.table.span));
+        }
+        generated.extend(defaults.contains(&true).then_some(name));
+    }
+    Ok(table.physical_indices(&generated))
+}
+
+pub(super) fn always_generated(column: &str, span: Span) -> SqlError {
+    let message = format!("column '{column}' is GENERATED ALWAYS, and cannot be given a value");
+    SqlError::at(SqlErrorCode::GeneratedValue, span, message)
+}

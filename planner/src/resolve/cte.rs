@@ -1,0 +1,138 @@
+//! Resolves a WITH query, which may be recursive.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{
+    Cte, Expr, Ident, ObjectName, Query, SelectItem, SetExpr, SetOperator, Spanned as _,
+    TableAlias, Value, Visitor,
+};
+use sqlparser::tokenizer::Span;
+
+use super::Resolver;
+use super::kind::Kind;
+use super::scope::{Columns, Scope};
+use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::parse::{cast, custom_type};
+use crate::visit::{visit, visit_expressions};
+
+impl Resolver<'_> {
+    /// Resolves a WITH query, and brings it into scope.
+    pub(super) fn cte(&mut self, cte: &mut Cte, recursive: bool, outer: Option<&Scope<'_>>) {
+        let Query { with, body, order_by, limit_clause, fetch, .. } = &mut *cte.query;
+        let columns = match &mut **body {
+            SetExpr::SetOperation { op: SetOperator::Union, left, right, .. } if recursive => {
+                if with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some()
+                {
+                    let message = "WITH, ORDER BY or LIMIT in a recursive query is not supported";
+                    self.errors.push(unsupported(cte.alias.name.span, message));
+                }
+                self.recursive_union(&cte.alias, [left, right], outer)
+            }
+            _ => self.query(&mut cte.query, outer),
+        };
+        let columns = self.aliased(None, columns, Some(&cte.alias)).columns;
+        self.ctes.push((cte.alias.name.value.clone(), columns));
+    }
+
+    /// Resolves both parts of a recursive query. The first decides the types of its columns.
+    fn recursive_union(
+        &mut self,
+        alias: &TableAlias,
+        [first, repeated]: [&mut SetExpr; 2],
+        outer: Option<&Scope<'_>>,
+    ) -> Columns {
+        let mut columns = self.set_expr(first, None, outer);
+        for (index, column) in columns.list.iter_mut().enumerate() {
+            column.kind = std::mem::take(&mut column.kind).settled();
+            if self.is_postgres() && column.kind == Kind::Decimal {
+                // PostgreSQL's numeric would keep the places that later rows gain.
+                if !widen(first, index, &column.name) {
+                    let message = "* or UNION with a numeric in the first part of a recursive query is not supported";
+                    self.errors.push(unsupported(alias.name.span, message));
+                }
+                column.kind = Kind::Numeric;
+            }
+        }
+        let own = self.aliased(None, columns.clone(), Some(alias)).columns;
+        self.ctes.push((alias.name.value.clone(), own));
+        if let Some(span) = read_in_subquery(repeated, &alias.name.value) {
+            let message = "reading a recursive query in its own subquery is not supported";
+            self.errors.push(unsupported(span, message).with_help("use a join"));
+        }
+        let later = self.set_expr(repeated, None, outer);
+        self.ctes.pop();
+        for (first, later) in columns.list.iter().zip(&later.list) {
+            let (from, to) = (&later.kind, &first.kind);
+            if to.is_number() && !from.widens_to(to) && !from.is_integer() {
+                let message = format!(
+                    "column '{}' of recursive query '{}' is {to} in its first part, but {from} in its second",
+                    first.name, alias.name.value
+                );
+                let error = SqlError::at(SqlErrorCode::Type, repeated.span(), message);
+                self.errors.push(error.with_help("cast the value in the first part"));
+            }
+        }
+        columns
+    }
+}
+
+/// Returns where the subquery of an expression reads the relation with this name.
+fn read_in_subquery(body: &SetExpr, name: &str) -> Option<Span> {
+    struct Named<'a>(&'a str);
+
+    impl Visitor for Named<'_> {
+        type Break = Span;
+
+        fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<Span> {
+            match &relation.0[..] {
+                [only]
+                    if only.as_ident().is_some_and(|it| it.value.eq_ignore_ascii_case(self.0)) =>
+                {
+                    ControlFlow::Break(relation.span())
+                }
+                _ => ControlFlow::Continue(()),
+            }
+        }
+    }
+
+    let found = visit_expressions(body, |expr| match expr {
+        Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => {
+            visit(expr, &mut Named(name))
+        }
+        _ => ControlFlow::Continue(()),
+    });
+    found.break_value()
+}
+
+/// Casts a column of a resolved query to a bare `numeric`. Returns `false` if it cannot.
+fn widen(body: &mut SetExpr, index: usize, name: &str) -> bool {
+    let widened = |value: &mut Expr| {
+        cast(
+            std::mem::replace(value, Expr::value(Value::Null)),
+            custom_type("DECIMAL(38, 18)".to_owned()),
+        )
+    };
+    match body {
+        SetExpr::Query(query) => widen(&mut query.body, index, name),
+        SetExpr::Values(values) => {
+            for value in values.rows.iter_mut().filter_map(|row| row.content.get_mut(index)) {
+                *value = widened(value);
+            }
+            true
+        }
+        SetExpr::Select(select) => {
+            let is_value = |item: &&mut SelectItem| {
+                matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. })
+            };
+            let Some(item) = select.projection.iter_mut().take_while(is_value).nth(index) else {
+                return false;
+            };
+            if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
+                let (expr, alias) = (widened(expr), Ident::with_quote('`', name));
+                *item = SelectItem::ExprWithAlias { expr, alias };
+            }
+            true
+        }
+        _ => false,
+    }
+}

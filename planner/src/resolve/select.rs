@@ -1,0 +1,146 @@
+//! Resolves the clauses of one SELECT.
+
+use sqlparser::ast::{
+    Distinct, Expr, GroupByExpr, Ident, OrderBy, Select, SelectItem,
+    SelectItemQualifiedWildcardKind,
+};
+
+use super::desugar::{frame, using, window};
+use super::scope::{Columns, OutputColumn, Scope};
+use super::{Resolver, output, postgres};
+
+impl Resolver<'_> {
+    pub(super) fn select(
+        &mut self,
+        select: &mut Select,
+        mut order_by: Option<&mut OrderBy>,
+        outer: Option<&Scope<'_>>,
+    ) -> Columns {
+        self.errors.extend(window::expand(select, order_by.as_deref_mut()));
+        let mut scope = Scope { outer, ..Scope::default() };
+        for table in &mut select.from {
+            let shown = self.table_with_joins(table, &mut scope);
+            scope.shown.extend(shown);
+        }
+        let items = std::mem::take(&mut select.projection);
+        select.projection =
+            items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
+        let mut columns = Columns::default();
+        let mut starts = Vec::with_capacity(select.projection.len());
+        for item in &mut select.projection {
+            starts.push(columns.list.len());
+            self.select_item(item, &scope, &mut columns);
+        }
+        output::name_apart(&mut select.projection, &starts, &mut columns);
+        self.expressions(&mut select.selection, &scope);
+        self.reject_aggregates(&select.selection, "WHERE");
+        self.expressions(&mut select.lateral_views, &scope);
+        scope.aliases = columns;
+        self.expressions(&mut select.distinct, &scope);
+        if let GroupByExpr::Expressions(..) = &select.group_by {
+            self.expressions(&mut select.group_by, &scope);
+            self.reject_aggregates(&select.group_by, "GROUP BY");
+        }
+        self.expressions(&mut select.having, &scope);
+        for window in &mut select.named_window {
+            self.errors.extend(frame::of_named(window).err());
+        }
+        self.expressions(&mut select.named_window, &scope);
+        self.expressions(&mut select.qualify, &scope);
+        self.expressions(&mut select.sort_by, &scope);
+        if let Some(order_by) = &mut order_by {
+            scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
+            self.expressions(*order_by, &scope);
+            if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
+                output::order_by_selected(&select.projection, order_by);
+            }
+        }
+        if self.is_postgres() {
+            postgres::group_by_dependents(select, order_by.as_deref(), &scope);
+            if let Some(order_by) = order_by {
+                postgres::order_by_input(select, order_by, &scope);
+            }
+        }
+        scope.aliases
+    }
+
+    fn select_item(&mut self, item: &mut SelectItem, scope: &Scope<'_>, columns: &mut Columns) {
+        match item {
+            SelectItem::UnnamedExpr(expr) => {
+                // The translation may remove a cast around a name.
+                let is_name = !matches!(expr, Expr::Cast { .. });
+                let text = match &*expr {
+                    // A key of FULL JOIN … USING becomes a call.
+                    Expr::Identifier(name) if let Some(column) = scope.find(&name.value).one() => {
+                        column.name.clone()
+                    }
+                    other if self.is_postgres() => postgres::column_name(other),
+                    other => output::written(other),
+                };
+                let column = self.output_column(expr, String::new(), scope);
+                // A field access is named after the field, and other expressions after their SQL.
+                let alias = match &*expr {
+                    _ if !is_name => Some(text),
+                    Expr::Identifier(_) => None,
+                    Expr::CompoundIdentifier(_) => output::field_name(expr, scope),
+                    _ => Some(text),
+                };
+                let name = match (&alias, &*expr) {
+                    (Some(alias), _) => alias.clone(),
+                    (None, Expr::Identifier(name)) => name.value.clone(),
+                    (None, Expr::CompoundIdentifier(names)) => {
+                        names.last().map_or_else(String::new, |name| name.value.clone())
+                    }
+                    (None, other) => other.to_string(),
+                };
+                columns.list.push(OutputColumn { name, ..column });
+                if let Some(alias) = alias {
+                    let (expr, alias) = (expr.clone(), Ident::with_quote('`', alias));
+                    *item = SelectItem::ExprWithAlias { expr, alias };
+                }
+            }
+            SelectItem::Wildcard(star) if !scope.keys.is_empty() => {
+                self.errors.push(using::unsupported_using(star.wildcard_token.0.span));
+            }
+            SelectItem::ExprWithAlias { expr, alias } => {
+                columns.list.push(self.output_column(expr, alias.value.clone(), scope));
+            }
+            SelectItem::ExprWithAliases { expr, aliases } => {
+                self.expressions(expr, scope);
+                let names = aliases.iter().map(|alias| alias.value.clone());
+                columns.list.extend(names.map(|name| OutputColumn::named(name, None)));
+            }
+            SelectItem::Wildcard(_) => {
+                for relation in &scope.relations {
+                    columns.extend(&relation.columns);
+                }
+            }
+            SelectItem::QualifiedWildcard(kind, _) => {
+                let found = match kind {
+                    SelectItemQualifiedWildcardKind::ObjectName(name) => {
+                        self.qualified_wildcard(name, scope)
+                    }
+                    SelectItemQualifiedWildcardKind::Expr(expr) => {
+                        self.expressions(expr, scope);
+                        None
+                    }
+                };
+                match found {
+                    Some(found) => columns.extend(found),
+                    None => columns.open = true,
+                }
+            }
+        }
+    }
+
+    /// Translates and resolves the expression of a column.
+    pub(super) fn output_column(
+        &mut self,
+        expr: &mut Expr,
+        name: String,
+        scope: &Scope<'_>,
+    ) -> OutputColumn {
+        let kind = self.translate(expr, scope);
+        OutputColumn { kind, ..OutputColumn::named(name, self.typed_expression(expr, scope)) }
+    }
+}
