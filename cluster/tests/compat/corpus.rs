@@ -139,6 +139,7 @@ items! {
     jobs_of_0_3_0_keep_the_choices_of_the_planner: "0.3.0-joins/choices",
     views_in_version_4_of_the_catalog_are_kept: "0.3.0-catalog/views",
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",
+    definitions_in_the_dialect_postgres_are_kept: "0.3.0-dialect/postgres_dialect",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
     backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",

@@ -547,6 +547,39 @@ class Purges(Scenario):
         return {"left": query(left), "kept": query("SELECT * FROM kept")}
 
 
+class PostgresDialect(Scenario):
+    """Definitions in the dialect postgres, a sequence, and a transaction only on the timeline."""
+
+    crashes = True
+    dialect = "SET 'table.sql-dialect' = 'postgres';"
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(f"""{self.dialect}
+            CREATE TABLE notes (id serial PRIMARY KEY, stars int CHECK (stars ^ 2 < 30), doc jsonb);
+            CREATE TABLE owners (id uuid, share float DEFAULT 2 ^ 0.5);
+            CREATE FUNCTION half(integer) RETURNS int AS $$ SELECT ($1 / 2.0)::int $$ LANGUAGE sql;
+            CREATE VIEW halves AS SELECT half(stars) AS Half, stars ^ 2 FROM notes;
+            CREATE MATERIALIZED VIEW tags AS
+              SELECT doc ->> 'tag' AS tag, sum((stars / 2.0)::int) FROM notes GROUP BY 1;
+            BEGIN;
+            INSERT INTO notes (stars, doc) VALUES (3, '{{"tag": "a"}}'), (5, '{{"tag": "b"}}');
+            INSERT INTO owners (id) VALUES ('A0EEBC999C0B4EF8BB6D6BB9BD380A11');
+            COMMIT""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {"owners": query("SELECT * FROM owners"), "columns": query("DESCRIBE notes")}
+
+    def commands(self) -> list[Command]:
+        later = """INSERT INTO notes (stars, doc) VALUES (1, '{"tag":"a"}'); FLUSH"""
+        return [["sql", "-c", later]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the view, whose job never finishes."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in ("notes", "halves", "tags")}
+
+
 class Views(Scenario):
     """Materialized views over tables without a connector, and a job, which a user owns."""
 
@@ -741,6 +774,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Purges("purges"),
+        PostgresDialect("postgres_dialect"),
         Views("views"),
         RunningViews("running_views"),
         Tokens("tokens"),
