@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::hash_map::{Entry, HashMap};
 use std::rc::Rc;
 
+use rainstorm_engine::postgres::array;
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::Value;
 use rainstorm_sql_service::service::error::Result;
@@ -154,7 +155,8 @@ impl Context {
             (Datum::Array(all), _, true) => elements(all, from.base.single()),
             (Datum::Text(text), _, true) => {
                 self.hold(text.len() * size_of::<Datum>())?;
-                let all = parse_array(text);
+                let all = array::parse(text)
+                    .map(|all| all.into_iter().map(Datum::from).collect::<Vec<_>>());
                 elements(
                     &all.ok_or_else(|| bad_data(format!("'{text}' is not an array")))?,
                     UNKNOWN,
@@ -219,7 +221,10 @@ impl Context {
                 let printed = elements.iter().map(|element| match element {
                     Datum::Null => "NULL".to_owned(),
                     Datum::Bool(value) => if *value { "t" } else { "f" }.to_owned(),
-                    _ => array_element(self.print(element, kind.base.single())),
+                    _ => {
+                        let text = self.print(element, kind.base.single());
+                        array::quoted(&text).unwrap_or(text)
+                    }
                 });
                 let printed: Vec<_> = printed.collect();
                 match kind.shape {
@@ -241,42 +246,4 @@ pub(super) fn in_range(number: Option<i64>, base: Base) -> Result<Datum> {
     };
     let number = number.filter(fits).map(Datum::Int);
     number.ok_or_else(|| bad_data(format!("{} out of range", base.single())))
-}
-
-fn array_element(text: String) -> String {
-    let is_special = |it: char| it.is_whitespace() || "{},\"\\".contains(it);
-    if text.is_empty() || text.eq_ignore_ascii_case("null") || text.contains(is_special) {
-        format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
-    } else {
-        text
-    }
-}
-
-/// Parses an array of one dimension, such as `{a,"b c",NULL}`.
-fn parse_array(text: &str) -> Option<Vec<Datum>> {
-    let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();
-    let mut elements = Vec::new();
-    while !rest.is_empty() {
-        if let Some(quoted) = rest.strip_prefix('"') {
-            let (mut characters, mut element) = (quoted.chars(), String::new());
-            loop {
-                match characters.next()? {
-                    '"' => break,
-                    '\\' => element.push(characters.next()?),
-                    other => element.push(other),
-                }
-            }
-            elements.push(element.into());
-            rest = characters.as_str().trim_start();
-        } else {
-            let (element, after) = rest.split_at(rest.find([',', '{', '"']).unwrap_or(rest.len()));
-            let element = Some(element.trim()).filter(|it| !it.is_empty())?;
-            elements.push((!element.eq_ignore_ascii_case("null")).then_some(element).into());
-            rest = after;
-        }
-        if !rest.is_empty() {
-            rest = rest.strip_prefix(',')?.trim_start();
-        }
-    }
-    Some(elements)
 }
