@@ -187,7 +187,7 @@ impl Resolver<'_> {
             || kinds.iter().any(Kind::is_logical)
     }
 
-    /// Returns the translation of an operator or a special form, or reports that there is none.
+    /// Returns the translation of an operator or a special form, or reports that no signature fits.
     pub(super) fn called(
         &mut self,
         name: &str,

@@ -56,7 +56,7 @@ pub(in crate::script) struct Owner {
     held: Mutex<Vec<Row>>,
 }
 
-/// The error of a wait that would never end.
+/// The error of a wait that would complete a cycle of waiting owners.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::script) struct Deadlock;
 
@@ -80,7 +80,7 @@ impl Owner {
         lock(&self.all.table).holders.contains_key(&table)
     }
 
-    /// Returns a row that another owner holds. If there is none and `keeps` is set, it locks all.
+    /// Returns a row that another owner holds. If all are free and `keeps` is set, it locks them.
     pub(in crate::script) fn claim(&self, table: u64, keys: &[u64], keeps: bool) -> Option<Row> {
         let (mut all, rows) = (lock(&self.all.table), keys.iter().map(|key| (table, *key)));
         let taken = rows.clone().find(|row| all.holder(*row).is_some_and(|it| it != self.id));

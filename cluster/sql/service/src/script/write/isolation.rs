@@ -19,7 +19,7 @@ use crate::script::transaction::state::check_size;
 use crate::sql_state;
 
 impl Writer {
-    /// Returns a row with one of these changes that a transaction has locked. If there is none, the
+    /// Returns a row with one of these changes that a transaction has locked. If all are free, the
     /// statement's own transaction locks them all. The statement must have the lock of its table.
     pub(super) async fn claim(
         &self,
