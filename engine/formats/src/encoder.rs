@@ -16,6 +16,7 @@ use super::csv::first_row::FirstRowGuard;
 use super::csv::scalars::ScalarColumns;
 use super::csv::writer::{write_header, write_records};
 use super::json::values::JsonValues;
+use super::parquet::intervals::{stored_rows, stored_schema};
 use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
 
 /// The maximum number of rows in a row group, which is encoded in memory before it is written.
@@ -147,7 +148,8 @@ impl Encoder {
                 Ok(compressor.take())
             }
             Kind::Parquet(writer) => {
-                writer.write(rows).map_err(|error| failed(error.into()))?;
+                let rows = stored_rows(rows).map_err(failed)?;
+                writer.write(&rows).map_err(|error| failed(error.into()))?;
                 Ok(std::mem::take(writer.inner_mut()))
             }
         }
@@ -194,6 +196,7 @@ impl Encoder {
 }
 
 fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Kind> {
+    let schema = stored_schema(schema);
     let mut properties = properties
         .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
         .set_max_row_group_row_count(Some(GROUP_ROWS))
@@ -204,7 +207,7 @@ fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Ki
     add_encoded_arrow_schema_to_metadata(&in_footer, &mut properties);
     let options =
         ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
-    let writer = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(schema), options);
+    let writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options);
     Ok(Kind::Parquet(Box::new(writer.map_err(|error| failed(error.into()))?)))
 }
 

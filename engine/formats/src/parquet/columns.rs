@@ -13,6 +13,8 @@ use parquet::basic::Type;
 use parquet::schema::types::SchemaDescriptor;
 use rainstorm_core::time::text::per_second;
 
+use super::intervals::{self, INTERVAL};
+
 /// Returns the schema to decode with. Strings are decoded directly as views, and INT96 timestamps
 /// in `unit`.
 pub(crate) fn as_read(schema: &Schema, file: &SchemaDescriptor, unit: TimeUnit) -> SchemaRef {
@@ -173,6 +175,10 @@ pub fn adapt(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError
             let rows =
                 StructArray::try_new_with_length(wanted.clone(), columns, nulls, rows.len())?;
             Ok(Arc::new(rows))
+        }
+        (DataType::Struct(_), &INTERVAL) => {
+            let groups = adapt(array, &DataType::Struct(intervals::parts()))?;
+            Ok(intervals::from_parts(groups.as_struct()))
         }
         (DataType::List(_), DataType::List(item)) => {
             let list = array.as_list::<i32>();

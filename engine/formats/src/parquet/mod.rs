@@ -3,6 +3,7 @@
 pub(super) mod columns;
 mod direct;
 pub(super) mod fetch;
+pub(crate) mod intervals;
 pub(crate) mod predicate;
 mod pruning;
 pub(crate) mod reader;
