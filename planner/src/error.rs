@@ -55,6 +55,21 @@ pub enum SqlErrorCode {
     /// A statement needs a transaction. Users see it as an invalid statement.
     #[doc(hidden)]
     NoTransaction,
+    /// A schema does not exist. Users see it as an invalid statement.
+    #[doc(hidden)]
+    UnknownSchema,
+    /// A user or a role does not exist. Users see it as an invalid statement.
+    #[doc(hidden)]
+    UnknownRole,
+    /// A schema exists already. Users see it as [`Self::Exists`].
+    #[doc(hidden)]
+    SchemaExists,
+    /// A user or a role exists already. Users see it as [`Self::Exists`].
+    #[doc(hidden)]
+    RoleExists,
+    /// Other objects depend on the one that is dropped. Users see it as an invalid statement.
+    #[doc(hidden)]
+    HasDependents,
 }
 
 impl SqlErrorCode {
@@ -76,8 +91,11 @@ impl SqlErrorCode {
             | Self::MissingValue
             | Self::GeneratedValue
             | Self::ReadOnly
+            | Self::UnknownSchema
+            | Self::UnknownRole
+            | Self::HasDependents
             | Self::NoTransaction => "invalid_statement",
-            Self::Exists => "exists",
+            Self::Exists | Self::SchemaExists | Self::RoleExists => "exists",
             Self::Internal => "internal",
             Self::Cancelled => "cancelled",
             Self::PermissionDenied => "permission_denied",

@@ -44,7 +44,6 @@ pub mod catalog;
 mod check;
 mod coerce;
 mod define;
-mod dependencies;
 mod diagnose;
 mod differences;
 pub mod error;
@@ -58,6 +57,7 @@ mod inspect;
 mod interval;
 mod lower;
 mod managed;
+mod names;
 mod normalize;
 mod options;
 mod parse;
@@ -86,10 +86,12 @@ mod walk;
 #[doc(hidden)]
 pub mod write;
 
+#[doc(hidden)]
+pub use access::{Accounts, Needs};
 pub use explain::annotated_graph;
 pub use planner::Planner;
 #[doc(hidden)]
-pub use stored::DocumentWriter;
+pub use stored::{CatalogFiles, StoredCatalog};
 // Linking the engine registers the built-in connectors and formats.
 #[cfg(test)]
 use rainstorm_engine as _;

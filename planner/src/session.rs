@@ -5,9 +5,12 @@ use std::sync::Arc;
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
+use crate::access::is_visible;
 use crate::catalog::{
-    Catalog, FunctionDefinition, Relation, TableDefinition, ViewDefinition, system_tables,
+    Catalog, FunctionDefinition, Namespace, Relation, TableDefinition, ViewDefinition, full_name,
+    system_tables,
 };
+use crate::names::SearchPath;
 use crate::settings::Settings;
 use crate::statement::ObjectKind;
 
@@ -85,12 +88,31 @@ impl Session {
         Some(format!("its stored definition could not be loaded: {}", unreadable.reason))
     }
 
+    /// Returns the names of the schemas that the user may know of.
+    pub(crate) fn schema_names(&self) -> Vec<&str> {
+        let mut names = self.catalog.schema_names();
+        names.retain(|name| is_visible(Namespace::Schema, name));
+        names
+    }
+
+    /// Returns the exact name of the table or view that `[schema.]name` means for a user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn full_name(&self, name: &str, user: Option<&str>) -> Option<&str> {
+        let full = match name.split_once('.') {
+            Some((schema, short)) => full_name(schema, short),
+            None => SearchPath::of(self, user).find(name),
+        };
+        self.relation(&full).map(Relation::name)
+    }
+
     /// Returns the sorted, distinct names of all tables and views.
     pub fn relation_names(&self) -> Vec<&str> {
         let mut names: Vec<&str> =
             self.layers().flat_map(Catalog::relations).map(Relation::name).collect();
         names.sort_unstable();
         names.dedup();
+        names.retain(|name| is_visible(Namespace::Relation, name));
         names
     }
 

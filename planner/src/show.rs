@@ -15,7 +15,7 @@ use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
 use crate::catalog::{
-    Column, ColumnKind, FunctionDefinition, MaterializedView, Relation, RelationKind,
+    Column, ColumnKind, FunctionDefinition, MaterializedView, PUBLIC, Relation, RelationKind,
     TableDefinition, ViewDefinition,
 };
 use crate::expression::expression_sql;
@@ -46,27 +46,43 @@ pub(crate) fn lines(name: &str, text: &str) -> RecordBatch {
     text_rows([name], text.lines().map(|line| [line.to_owned()]))
 }
 
-/// Returns the result of a SHOW statement that does not need the cluster.
-pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> RecordBatch {
-    let relations = || session.relation_names().into_iter().filter_map(|n| session.relation(n));
+/// Returns the result of a SHOW statement that does not need the cluster. Tables and views are those of
+/// `schemas`, and are named without the first.
+pub(crate) fn show(
+    session: &Session,
+    functions: &Registry,
+    show: Show,
+    schemas: &[&str],
+) -> RecordBatch {
+    let relations = || {
+        session.relation_names().into_iter().filter_map(|name| {
+            let (relation, (schema, short)) =
+                (session.relation(name)?, session.catalog.split(name));
+            let is_short = schemas.first() == Some(&schema) || relation.is_temporary();
+            let name = if is_short { short.to_owned() } else { format!("{schema}.{short}") };
+            (relation.is_temporary() || schemas.contains(&schema)).then_some((name, relation))
+        })
+    };
+    let database =
+        |schema: &str| [if schema == PUBLIC { DEFAULT_DATABASE } else { schema }.to_owned()];
     match show {
         Show::Tables => text_rows(
             ["name", "kind", "connector"],
-            relations().map(|relation| {
+            relations().map(|(name, relation)| {
                 let kind = relation.kind();
                 let connector = if let RelationKind::Table(table) = &kind {
                     table.connector.as_str()
                 } else {
                     ""
                 };
-                [relation.name(), kind.name(), connector].map(str::to_owned)
+                [name, kind.name().to_owned(), connector.to_owned()]
             }),
         ),
         Show::Views => text_rows(
             ["name"],
             relations()
-                .filter(|relation| matches!(relation, Relation::View(_)))
-                .map(|relation| [relation.name().to_owned()]),
+                .filter(|(_, relation)| matches!(relation, Relation::View(_)))
+                .map(|(name, _)| [name]),
         ),
         Show::Functions => {
             text_rows(["name"], query::functions(session, functions).into_keys().map(|name| [name]))
@@ -83,9 +99,13 @@ pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> Recor
             text_rows(["name"], names.into_iter().map(|name| [name]))
         }
         Show::Catalogs => lines("catalog name", DEFAULT_CATALOG),
-        Show::Databases => lines("database name", DEFAULT_DATABASE),
+        Show::Databases => {
+            text_rows(["database name"], session.schema_names().into_iter().map(database))
+        }
         Show::CurrentCatalog => lines("current catalog name", DEFAULT_CATALOG),
-        Show::CurrentDatabase => lines("current database name", DEFAULT_DATABASE),
+        Show::CurrentDatabase => {
+            text_rows(["current database name"], schemas.first().copied().map(database))
+        }
         // The master answers these.
         Show::Jobs | Show::Members => text_rows(["id"], []),
     }

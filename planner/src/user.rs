@@ -14,12 +14,18 @@ pub const ROLE: &str = "role of the user";
 /// The variable that is set if that user has logged in with a restricted token.
 #[doc(hidden)]
 pub const RESTRICTED: &str = "restriction of the user";
+/// The variable that holds the name of the user who submitted a resumed script, for its search path.
+#[doc(hidden)]
+pub const SUBMITTER: &str = "submitter of the script";
 /// The variable that holds the URL of a file with the user's own rows. The script may name it.
 pub const STAGED_FILE: &str = "file of the user";
 
 /// What a user may do. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
+    /// Does only what has been granted.
+    #[doc(hidden)]
+    None,
     /// Queries the objects of the catalog.
     #[default]
     Reader,
@@ -34,6 +40,7 @@ impl Role {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
+            Self::None => "none",
             Self::Reader => "reader",
             Self::Writer => "writer",
             Self::Admin => "admin",
@@ -43,7 +50,7 @@ impl Role {
     /// Finds a role by its name, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        let roles = [Self::Reader, Self::Writer, Self::Admin];
+        let roles = [Self::None, Self::Reader, Self::Writer, Self::Admin];
         roles.into_iter().find(|role| role.name().eq_ignore_ascii_case(name))
     }
 }

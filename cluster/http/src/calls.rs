@@ -10,6 +10,7 @@ use rainstorm_net::deadline::Connection;
 use rainstorm_net::failure::describe_failure;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::prepared::literal_variables;
+use rainstorm_planner::user::Role;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::client_server::Client;
 use rainstorm_proto::client::execute_event::Event;
@@ -129,6 +130,13 @@ impl Client for Calls {
     }
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
+        if request.extensions().get::<Role>() < Some(&Role::Reader) {
+            // The command line checks a password by asking for a job that does not exist.
+            if !request.get_ref().name.is_empty() {
+                return Ok(Response::new(ListJobsReply::default()));
+            }
+            return Err(Status::permission_denied("permission denied: this needs the role reader"));
+        }
         relay(self.client()?.list_jobs(request.into_inner()).await)
     }
 

@@ -27,7 +27,7 @@ use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
-use axum::routing::get_service;
+use axum::routing::{MethodRouter, get_service};
 use object_store::ObjectStore;
 use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
@@ -126,6 +126,7 @@ async fn serve(
     let logins = Arc::new(Logins { leaders: Arc::clone(&leaders), throttle });
     let api = Api::new(leaders, caller, members, files, Arc::clone(&clock));
     let authenticated = from_fn_with_state(Arc::clone(&logins), login::authenticate);
+    let metrics: MethodRouter = get_service(monitoring.clone()).layer(from_fn(api::for_readers));
     let routes = api::routes(api)
         .route_layer(authenticated.clone())
         .merge(api::description())
@@ -133,7 +134,7 @@ async fn serve(
         .method_not_allowed_fallback(async || ApiError::of(Code::MethodNotAllowed))
         .fallback(async || ApiError::new(Code::NotFound, "there is no such route"))
         .layer(from_fn_with_state(Arc::<[String]>::from(allowed_hosts), origin::check))
-        .route("/metrics", get_service(monitoring.clone()).layer(authenticated))
+        .route("/metrics", metrics.layer(authenticated))
         .route("/healthz", get_service(monitoring.clone()))
         .route("/readyz", get_service(monitoring))
         .layer(from_fn(origin::add_headers))

@@ -67,7 +67,8 @@ pub(super) async fn authenticate_call(
         return Status::unauthenticated("this port requires a user and a password").into_http();
     };
     match logins.check(&peer, credentials).await {
-        Ok((identity, _)) => {
+        Ok((identity, role)) => {
+            request.extensions_mut().insert(role);
             request.extensions_mut().insert(identity.clone());
             let method = request.uri().path().to_owned();
             let response = next.run(request).await;
@@ -133,7 +134,7 @@ impl Logins {
         let identity = Identity { id: login.identity, is_restricted: login.is_restricted };
         self.throttle.log_login(Some(identity.name()), peer.address, method);
         // A leader of an earlier release sends no role.
-        Ok((identity, Role::named(&login.role).unwrap_or_default()))
+        Ok((identity, Role::named(&login.role).unwrap_or(Role::None)))
     }
 
     async fn verify(&self, peer: &Peer, user: &str, password: String) -> Result<Login> {

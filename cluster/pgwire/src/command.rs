@@ -126,6 +126,7 @@ impl Parser<'_> {
             "RELEASE" => self.control(Control::Release),
             // Nothing listens, tables are compacted by themselves, and plans need no statistics.
             "UNLISTEN" => Command::Accepted("UNLISTEN"),
+            "LOCK" => return self.lock().map(Some),
             "VACUUM" => Command::Accepted("VACUUM"),
             "ANALYZE" if !self.accept("TABLE") => Command::Accepted("ANALYZE"),
             "SET" => return self.set(),
@@ -148,6 +149,17 @@ impl Parser<'_> {
             "COPY" => return self.copy(),
             _ => return Ok(None),
         }))
+    }
+
+    /// Accepts the lock that `pg_dump` takes. It only keeps a table from being dropped meanwhile, which
+    /// a later read would report.
+    fn lock(&self) -> Result<Command> {
+        let mut words = self.tokens.windows(2).map(|pair| format!("{} {}", pair[0], pair[1]));
+        if words.any(|it| it.eq_ignore_ascii_case("ACCESS SHARE")) {
+            return Ok(Command::Accepted("LOCK TABLE"));
+        }
+        Err(StatementError::unsupported("LOCK TABLE")
+            .with_hint("lock rows with SELECT … FOR UPDATE"))
     }
 
     fn control(&self, control: Control) -> Command {

@@ -191,7 +191,8 @@ async fn parameter_types(
     } else if super::catalog::answers(sql) {
         super::catalog::oid_arrays(sql).into_iter().map(|number| (number, Type::OIDS)).collect()
     } else {
-        let fields = client.session.parameter_types(sql).await?;
+        let replaced = client.with_session_values(sql).await?;
+        let fields = client.session.parameter_types(replaced.as_ref().unwrap_or(sql)).await?;
         fields.into_iter().map(|(number, field)| (number, Type::of_field(&field))).collect()
     };
     for (number, inferred) in inferred {

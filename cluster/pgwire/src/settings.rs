@@ -10,7 +10,7 @@ use pgwire::messages::startup::ParameterStatus;
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::prepared::parse_boolean;
 use rainstorm_sql_service::service::error::{Result, StatementError};
-use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::service::session::{SEARCH_PATH, Session};
 use rainstorm_sql_service::sql_state;
 
 use super::wire::{Writer, c_string};
@@ -36,7 +36,7 @@ enum Effect {
 use Effect::{Alias, Fixed, Lenient, Stored};
 
 /// Each setting's name, default and effect. Clients are told the first [`REPORTED`] of them.
-const KNOWN: [(&str, &str, Effect); 23] = [
+const KNOWN: [(&str, &str, Effect); 29] = [
     ("application_name", "", Stored),
     ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
     ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
@@ -47,7 +47,10 @@ const KNOWN: [(&str, &str, Effect); 23] = [
     ("standard_conforming_strings", "on", Fixed(&["on", "true"])),
     (TIME_ZONE, "UTC", Alias(ZONE_KEY)),
     ("bytea_output", "hex", Fixed(&["hex"])),
+    ("check_function_bodies", "on", Stored),
     ("client_min_messages", "notice", Stored),
+    ("default_table_access_method", "heap", Fixed(&["heap"])),
+    ("default_tablespace", "", Stored),
     ("default_transaction_isolation", "read committed", Lenient("transaction.isolation")),
     (DEFAULT_READ_ONLY, "off", Alias("transaction.read-only")),
     ("extra_float_digits", "1", Stored),
@@ -55,9 +58,12 @@ const KNOWN: [(&str, &str, Effect); 23] = [
     ("jit", "off", Stored),
     ("lock_timeout", "0", Lenient("transaction.lock-timeout")),
     ("max_identifier_length", "63", Fixed(&[])),
-    ("search_path", "public", Stored),
+    ("row_security", "on", Stored),
+    (SEARCH_PATH, "public", Alias(SEARCH_PATH)),
     ("server_version_num", "150000", Fixed(&[])),
     ("statement_timeout", "0", Alias("statement-timeout")),
+    ("synchronize_seqscans", "off", Stored),
+    ("xmloption", "content", Stored),
     (ISOLATION, "read committed", Stored),
     (READ_ONLY, "off", Fixed(&["off", "false"])),
 ];
@@ -66,6 +72,11 @@ const REPORTED: usize = 9;
 /// Returns the usual spelling of a setting's name, if it is one of PostgreSQL's.
 pub(super) fn known(name: &str) -> Option<&'static str> {
     find(name).map(|(name, ..)| name)
+}
+
+/// Returns the value that a setting has unless it is set.
+pub(super) fn default_of(name: &str) -> Option<&'static str> {
+    find(name).map(|(_, default, _)| default)
 }
 
 fn find(name: &str) -> Option<(&'static str, &'static str, Effect)> {
@@ -77,6 +88,8 @@ fn find(name: &str) -> Option<(&'static str, &'static str, Effect)> {
 pub(super) struct Settings {
     /// The name under which it has connected, in lower case.
     pub(super) user: String,
+    /// The number by which it cancels its statements.
+    pub(super) backend: i32,
     /// The values from the startup message, which RESET returns to.
     defaults: BTreeMap<String, String>,
     stored: BTreeMap<&'static str, String>,

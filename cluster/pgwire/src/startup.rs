@@ -140,6 +140,7 @@ impl Admission {
                 _ => client.settings.set_default(&mut client.session, name, value).await?,
             }
         }
+        client.settings.backend = backend.key.0;
         client.out.send(&Authentication::Ok)?;
         client.out.send(&BackendKeyData::new(backend.key.0, SecretKey::I32(backend.key.1)))?;
         client.ready().await?;

@@ -95,6 +95,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "pg-dialect", variable: "RAINSTORM_PG_DIALECT", commands: MASTERS },
     Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: MASTERS },
     Setting { name: "query-limit", variable: "RAINSTORM_QUERY_LIMIT", commands: MASTERS },
+    Setting { name: "secrets-key-file", variable: "RAINSTORM_SECRETS_KEY_FILE", commands: ALL },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting { name: "spill-dir", variable: SPILL_DIR_VARIABLE, commands: SERVERS },
     Setting { name: "spill-limit", variable: SPILL_LIMIT_VARIABLE, commands: SERVERS },

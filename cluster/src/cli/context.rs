@@ -16,6 +16,8 @@ pub(crate) struct Context {
     pub(crate) runtime: tokio::runtime::Handle,
     /// The cluster key, if one was given.
     pub(crate) key: Option<ClusterKey>,
+    /// The file with the keys for secrets, if one was given.
+    pub(crate) secrets_key_file: Option<std::path::PathBuf>,
     /// The access to the nodes that this process starts.
     pub(crate) access: ClientAccess,
 }

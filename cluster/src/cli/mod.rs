@@ -44,6 +44,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
+use rainstorm_engine::secret::SecretKeys;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_node::ClientAccess;
@@ -96,7 +97,11 @@ pub fn main_in(
             let local =
                 if arguments.trust_local { LocalAccess::Everyone } else { LocalAccess::Owner };
             let access = ClientAccess::new(local);
-            run(arguments, &Context { interrupt, child_prefix, runtime, key, access })
+            let secrets_key_file = arguments.secrets_key_file.clone();
+            run(
+                arguments,
+                &Context { interrupt, child_prefix, runtime, key, secrets_key_file, access },
+            )
         })
     };
     // A thread blocked on standard input would prevent a normal shutdown.
@@ -107,7 +112,11 @@ pub fn main_in(
     }
 }
 
+/// Installs the keys for secrets, and returns the cluster key.
 fn read_key(arguments: &Arguments) -> Result<Option<ClusterKey>> {
+    if let Some(file) = &arguments.secrets_key_file {
+        SecretKeys::read(file).map_err(|error| CliError::from_error(&error))?.install();
+    }
     let key = arguments.cluster_key_file.as_deref().map(ClusterKey::read);
     let key = key.transpose().map_err(|error| CliError::from_error(&error))?;
     // The parent of a child process has already warned.

@@ -33,6 +33,7 @@ mod ring;
 mod ring_faults;
 mod script_catalog;
 mod scripts;
+mod secrets;
 mod statements;
 mod stored_catalog;
 mod tables;

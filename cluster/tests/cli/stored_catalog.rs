@@ -162,7 +162,7 @@ async fn a_damaged_or_newer_document_is_refused_and_left_as_it_is() {
     for (text, cause) in [
         (format!("{HEADER}{{\"next_id\": 1,"), "malformed document: EOF"),
         (format!("{HEADER}{}", json!({"next_id": 2, "objects": twice})), "1 is not less than 1"),
-        ("-- rainstorm catalog 6\n{}".to_owned(), "version 6 of the format 'catalog'"),
+        ("-- rainstorm catalog 7\n{}".to_owned(), "version 7 of the format 'catalog'"),
     ] {
         data.put(&text).await;
         let ran = data.attempt("CREATE VIEW v AS SELECT 1 AS n").await;
@@ -274,4 +274,20 @@ async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
     until_stored_as(&cluster, 3).await;
     cluster.start("c").await;
     until_stored_as(&cluster, 5).await;
+}
+
+#[tokio::test]
+async fn a_large_catalog_is_stored_in_pages_and_a_missing_page_is_named() {
+    let data = Data::new();
+    let views: Vec<_> =
+        (0..300).map(|it| format!("CREATE VIEW v{it} AS SELECT {it} AS a")).collect();
+    data.sql(&views.join(";")).await;
+    data.sql("DROP VIEW v1; ALTER VIEW v2 RENAME TO w").await;
+    assert!(data.text().await.len() < 1000);
+    assert_eq!(data.sql("SELECT * FROM w, v299 AS t (b)").await, "a,b\n2,299\n");
+    assert_eq!(data.sql("SHOW VIEWS").await.lines().count(), 300);
+    let ran = run(data.0.path(), &["fs", "rm", "-r", "--force", "/catalog/_pages"]).await;
+    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    let ran = data.attempt("SHOW VIEWS").await;
+    assert!(ran.stderr.contains("its page /catalog/_pages/"), "{}", ran.stderr);
 }

@@ -29,6 +29,9 @@ struct Item {
     r#final: BTreeMap<String, Check>,
 }
 
+/// The key of an item whose secrets are encrypted.
+const SECRETS_KEY: &str = "input/secrets.key";
+
 /// A command and its sorted output.
 #[derive(Deserialize)]
 struct Check {
@@ -94,6 +97,9 @@ async fn open(name: &str, item: &Item) -> Cluster {
     let mut tar = Command::new("tar");
     tar.arg("-xJf").arg(recorded(&format!("{name}.tar.xz"))).current_dir(cluster.here());
     assert!(tar.status().await.unwrap().success(), "unpacking {name} needs tar and xz");
+    if cluster.path(SECRETS_KEY).exists() {
+        cluster.variables.push(("RAINSTORM_SECRETS_KEY_FILE", SECRETS_KEY));
+    }
     for command in &item.before_start {
         attempt(&cluster, command).await.unwrap();
     }
@@ -140,6 +146,7 @@ items! {
     views_in_version_4_of_the_catalog_are_kept: "0.3.0-catalog/views",
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",
     definitions_in_the_dialect_postgres_are_kept: "0.3.0-dialect/postgres_dialect",
+    schemas_grants_pages_and_encrypted_secrets_are_kept: "0.3.0-grants/grants",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
     backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",

@@ -6,28 +6,39 @@ use sqlparser::tokenizer::Span;
 
 use super::queries::{check_columns, check_tables};
 use super::{Checked, Rights, denied, only_admins};
-use crate::catalog::{Catalog, Change, Namespace, Relation};
+use crate::catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation};
 use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
 use crate::session::Session;
-use crate::statement::{Statement, TableCommand, TableOption, ViewCommand};
-use crate::user::User;
+use crate::statement::{CatalogCommand, Statement, TableCommand, TableOption, ViewCommand};
+use crate::user::{Role, User};
 
-impl<'a> Rights<'a> {
+impl Rights<'_> {
     /// Checks the differences between the session before a statement and the one `after` it.
-    pub(crate) fn check_changes(self, after: &Session) -> Checked {
+    pub(crate) fn check_changes(self, statement: &Statement, after: &Session) -> Checked {
         let before = &self.session.catalog;
         if after.catalog.unreadable().count() != before.unreadable().count() {
             return Err(only_admins(Span::empty(), "replace a definition that cannot be loaded"));
         }
+        let command =
+            if let Statement::Catalog(command) = statement { Some(&**command) } else { None };
         for (space, name, change) in after.catalog.changes_since(before) {
-            self.check_writer()?;
-            match change {
-                Change::Created => self.check_free(space, &name)?,
-                Change::Altered | Change::Dropped => self.check_owner(before, space, &name)?,
+            // The owner of a schema drops its objects with it.
+            let lost_schema = || after.catalog.schema(before.split(&name).0).is_none();
+            match (change, command) {
+                (Change::Created, None | Some(CatalogCommand::Move { .. })) => {
+                    self.holder.check_schema(before.split(&name).0, Privilege::Create)?;
+                    self.check_free(space, &name)?;
+                }
+                (Change::Dropped, Some(CatalogCommand::DropSchema { .. })) if !lost_schema() => {
+                    self.check_owner(space, &name)?;
+                }
+                (_, None) => self.check_owner(space, &name)?,
+                // A new name is written into the views of others.
+                (_, Some(_)) => continue,
             }
-            if change != Change::Dropped {
+            if change != Change::Dropped && command.is_none() {
                 stored(&after.catalog, space, &name)?;
             }
         }
@@ -39,33 +50,26 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// Returns the catalogs that other users see too.
-    pub(super) fn shared(self) -> impl Iterator<Item = &'a Catalog> {
-        let catalog = &self.session.catalog;
-        std::iter::once(catalog).chain(catalog.inherited().catalog())
-    }
-
-    pub(super) fn check_owner(self, catalog: &Catalog, space: Namespace, name: &str) -> Checked {
-        if catalog.owner(space, name) == Some(self.user.identity.as_str()) {
-            return Ok(());
+    pub(super) fn check_owner(self, space: Namespace, name: &str) -> Checked {
+        match self.user.role {
+            _ if self.holder.owns(space, name) => Ok(()),
+            Role::Reader => Err(self.holder.lacking("is a reader")),
+            _ => Err(self.holder.lacking(&format!("does not own '{name}'"))),
         }
-        Err(denied(Span::empty(), &format!("user '{}' does not own '{name}'", self.user.name())))
     }
 
     /// Checks that a name hides nothing of others. Their views would read the user's object instead.
     pub(super) fn check_free(self, space: Namespace, name: &str) -> Checked {
-        if name.contains(['.', '/']) {
+        let catalog = &self.session.catalog;
+        if catalog.split(name).1.contains(['.', '/']) {
             return Err(only_admins(Span::empty(), "give an object a name with '.' or '/'"));
         }
         if space == Namespace::Function && is_built_in(self.functions, name) {
             return Err(only_admins(Span::empty(), "hide a built-in function"));
         }
-        self.shared().try_for_each(|catalog| {
-            let is_alike =
-                |it: &(Namespace, &str)| it.0 == space && it.1.eq_ignore_ascii_case(name);
-            let mut alike = catalog.names().filter(is_alike);
-            alike.try_for_each(|(_, other)| self.check_owner(catalog, space, other))
-        })
+        let mut alike =
+            [catalog, catalog.shared()].into_iter().flat_map(|it| it.spellings(space, name));
+        alike.try_for_each(|other| self.check_owner(space, other))
     }
 }
 
@@ -113,28 +117,38 @@ pub(super) fn stored(
     }
 }
 
-/// Gives the objects that a statement has created or replaced to its user. ALTER keeps the owner.
+/// Gives the objects that a statement has created to its user, with that user's default privileges. An
+/// object that an admin replaces belongs to the admins, and keeps its grants.
 pub(crate) fn record_owners(
     before: &Catalog,
     after: &mut Catalog,
     user: Option<&User>,
     statement: &Statement,
 ) {
-    let alters = match statement {
-        Statement::Table(it) => matches!(**it, TableCommand::Alter(..)),
-        Statement::Materialized(it) => {
-            matches!(**it, ViewCommand::Alter(..) | ViewCommand::Index(_))
-        }
+    let creates = match statement {
+        Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => true,
+        Statement::Table(it) => matches!(**it, TableCommand::CreateAs { .. }),
+        Statement::Materialized(it) => matches!(**it, ViewCommand::Create(..)),
+        Statement::Catalog(_) => return,
         _ => false,
     };
-    let changes = after.changes_since(before);
-    // A table that is renamed is dropped under its old name.
-    let altered = changes.iter().find(|(.., change)| alters && *change != Change::Created);
-    let owner = match altered {
-        Some((space, name, _)) => before.owner(*space, name),
-        None => user.and_then(User::as_owner),
-    };
-    for (space, name, change) in &changes {
-        after.set_owner(*space, name, owner.filter(|_| *change != Change::Dropped));
+    let owner = user.and_then(User::as_owner);
+    for (space, name, change) in after.changes_since(before) {
+        let in_schema =
+            before.access(Namespace::Schema, before.split(&name).0).map(|it| &it.defaults);
+        let defaults = [Some(&*before.default_grants), in_schema].into_iter().flatten();
+        let defaults = defaults.filter_map(|it| it.get(owner.unwrap_or_default()));
+        after.change_access(space, &name, |access| match change {
+            Change::Created => {
+                access.owner = owner.map(str::to_owned);
+                for (grantee, privilege) in
+                    defaults.filter(|_| space == Namespace::Relation).flat_map(Grants::iter)
+                {
+                    access.grants.set(grantee, privilege, true);
+                }
+            }
+            Change::Altered if creates && owner.is_none() => access.owner = None,
+            Change::Altered | Change::Dropped => {}
+        });
     }
 }

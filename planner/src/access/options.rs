@@ -45,7 +45,7 @@ const PLAIN_PROPERTIES: [&str; 22] = [
 /// The beginnings of the options that say how a table is read, and not where from or as whom.
 const HINTS: [&str; 3] = ["scan.", "source.", "sink.parallelism"];
 /// The beginnings of the settings that name no place and no credentials.
-const SETTINGS: [&str; 13] = [
+const SETTINGS: [&str; 14] = [
     "execution.buffer-timeout",
     "execution.checkpointing.interval",
     "execution.checkpointing.tolerable-",
@@ -55,6 +55,7 @@ const SETTINGS: [&str; 13] = [
     "pipeline.",
     "read.",
     "restart-strategy.",
+    "search_path",
     "state.memory-budget",
     "statement-timeout",
     "table.",

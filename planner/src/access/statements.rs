@@ -7,8 +7,8 @@ use sqlparser::tokenizer::Span;
 use super::changes::stored;
 use super::options::{check_hint, check_option, check_options, check_settings};
 use super::queries::{check_columns, check_name, check_tables};
-use super::{Checked, Rights, denied, only_admins};
-use crate::catalog::{Catalog, Namespace, Relation};
+use super::{Checked, Rights, only_admins};
+use crate::catalog::{Namespace, Privilege};
 use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
@@ -37,7 +37,6 @@ impl Rights<'_> {
         let temporary = &self.session.temporary;
         check_settings(&self.session.settings, Span::empty())?;
         temporary.names().try_for_each(|(space, name)| {
-            self.check_writer()?;
             self.check_free(space, name)?;
             self.check_definition(&stored(temporary, space, name)?)
         })
@@ -47,7 +46,9 @@ impl Rights<'_> {
         let here = Span::empty();
         match statement {
             Statement::Query(query) => check_tables(&**query),
-            Statement::Describe(name) => check_name(&[name]),
+            Statement::Describe(name) => check_name(&[name]).and_then(|()| self.check_sees(name)),
+            Statement::ShowCreate(name) => self.check_sees(name),
+            Statement::Catalog(command) => self.check_catalog_command(command),
             Statement::Explain(inner)
             | Statement::Analyze(inner)
             | Statement::Filtered(inner, _) => self.check_statement(inner),
@@ -58,14 +59,17 @@ impl Rights<'_> {
                 settings.job_name().map_or(Ok(()), |_| self.check_writer())?;
                 check_settings(&settings, key.span)
             }
+            Statement::Show(Show::Jobs) | Statement::AnalyzeJob(_)
+                if self.user.role == Role::None =>
+            {
+                Err(self.holder.lacking("needs the role reader to see jobs"))
+            }
             Statement::Show(what) => check_show(*what),
             Statement::Reset(_)
-            | Statement::ShowCreate(_)
             | Statement::Use
             | Statement::Transaction(_)
             | Statement::AnalyzeJob(_) => Ok(()),
             Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => {
-                self.check_writer()?;
                 self.check_definition(statement)
             }
             // The changes to the catalog are checked afterwards.
@@ -93,6 +97,16 @@ impl Rights<'_> {
 
     /// Checks what a CREATE statement names.
     fn check_definition(self, statement: &Statement) -> Checked {
+        // COPY FROM STDIN keeps its rows in such a table. A path is checked below.
+        let has_own_rows = |create: &CreateTable| {
+            let is_local = |value: &str| ["values", "filesystem"].contains(&value);
+            create.mode.temporary
+                && create.with_options().any(|it| it.key == "connector" && is_local(&it.value))
+        };
+        match statement {
+            Statement::CreateTable(create) if has_own_rows(create) => self.check_writer()?,
+            _ => self.check_creator()?,
+        }
         match statement {
             Statement::CreateTable(create) => self.check_create_table(create),
             Statement::CreateView(view) => check_tables(&*view.query),
@@ -107,6 +121,7 @@ impl Rights<'_> {
             create.with_options().filter(|it| it.key != "path" || Some(&it.value) != staged),
         )?;
         check_columns(&create.columns, create.watermark.as_ref())?;
+        create.like.iter().try_for_each(|like| self.check_sees(like))?;
         let copies = create.like_strategy(LikeFeature::Options) != LikeStrategy::Excluding;
         if let Some(like) = create.like.as_ref().filter(|_| copies) {
             let checked = self.check_owns(like).and_then(|()| self.check_options_of(like, &[]));
@@ -123,8 +138,11 @@ impl Rights<'_> {
     }
 
     fn check_insert(self, insert: &Insert) -> Checked {
-        let Insert { table, options, partition, source, columns: _, overwrite: _ } = insert;
-        self.check_owns(table)?;
+        let Insert { table, options, partition, source, columns: _, overwrite } = insert;
+        self.check_privilege(table, Privilege::Insert)?;
+        if *overwrite {
+            self.check_privilege(table, Privilege::Truncate)?;
+        }
         check_hint(options)?;
         check_values(partition)?;
         check_tables(&**source)
@@ -133,9 +151,17 @@ impl Rights<'_> {
     fn check_write(self, write: &Write) -> Checked {
         let Write { verb, with, table, alias: _, assignments, from, filter, returning, locked } =
             write;
-        self.check_owns(table)?;
-        if let Verb::Insert(insert, _) = verb {
-            self.check_insert(insert)?;
+        match verb {
+            Verb::Insert(insert, _) => self.check_insert(insert)?,
+            Verb::Delete if locked.is_none() => self.check_privilege(table, Privilege::Delete)?,
+            Verb::Update | Verb::Delete => self.check_privilege(table, Privilege::Update)?,
+        }
+        if matches!(verb, Verb::Insert(..)) && !assignments.is_empty() {
+            self.check_privilege(table, Privilege::Update)?;
+            self.check_privilege(table, Privilege::Select)?;
+        }
+        if !returning.is_empty() {
+            self.check_privilege(table, Privilege::Select)?;
         }
         check_tables(with)?;
         check_tables(assignments)?;
@@ -148,7 +174,7 @@ impl Rights<'_> {
     fn check_table_command(self, command: &TableCommand) -> Checked {
         match command {
             TableCommand::CreateAs { table, query, order: _ } => {
-                self.check_writer()?;
+                self.check_creator()?;
                 self.check_create_table(table)?;
                 check_tables(&**query)
             }
@@ -157,14 +183,19 @@ impl Rights<'_> {
                 self.check_alteration(&table.name, alteration)
             }
             TableCommand::Maintain(table, clause) => match clause {
-                MaintenanceClause::ShowPartitions(values) => check_values(values),
+                MaintenanceClause::ShowPartitions(values) => self
+                    .check_privilege(&table.name, Privilege::Select)
+                    .and_then(|()| check_values(values)),
+                MaintenanceClause::Truncate => {
+                    self.check_privilege(&table.name, Privilege::Truncate)
+                }
                 MaintenanceClause::DropPartitions { partitions, if_exists: _ } => {
-                    self.check_owns(&table.name)?;
+                    self.check_privilege(&table.name, Privilege::Truncate)?;
                     partitions.iter().try_for_each(|values| check_values(values))
                 }
-                MaintenanceClause::Compact
-                | MaintenanceClause::Truncate
-                | MaintenanceClause::Repair => self.check_owns(&table.name),
+                MaintenanceClause::Compact | MaintenanceClause::Repair => {
+                    self.check_owns(&table.name)
+                }
             },
             TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
             TableCommand::Write(write) => self.check_write(write),
@@ -176,15 +207,15 @@ impl Rights<'_> {
     fn check_view_command(self, command: &ViewCommand) -> Checked {
         match command {
             ViewCommand::Create(view, _) => {
-                self.check_writer().and_then(|()| check_tables(&*view.query))
+                self.check_creator().and_then(|()| check_tables(&*view.query))
             }
             ViewCommand::Alter(view, _) => self.check_owns(&view.name),
             // The changes to the catalog are checked afterwards.
             ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
             ViewCommand::Index(IndexCommand::Create { relation, .. }) => self.check_owns(relation),
+            ViewCommand::Subscribe(view) => self.check_privilege(view, Privilege::Select),
             ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))
             | ViewCommand::Show
-            | ViewCommand::Subscribe(_)
             | ViewCommand::Flush => Ok(()),
         }
     }
@@ -211,26 +242,70 @@ impl Rights<'_> {
         options.try_for_each(|(key, value)| check_option(key, value, name.span))
     }
 
-    pub(super) fn check_writer(self) -> Checked {
-        if self.user.role >= Role::Writer {
-            return Ok(());
-        }
-        Err(denied(Span::empty(), &format!("user '{}' is a reader", self.user.name())))
+    /// Checks that the user may have jobs.
+    fn check_writer(self) -> Checked {
+        if self.holder.writes() { Ok(()) } else { Err(self.not_a_writer()) }
     }
 
-    /// Checks that the user is a writer who owns a relation. The planner reports an unknown name.
-    fn check_owns(self, name: &Ident) -> Checked {
-        self.check_writer()?;
-        let Some(relation) = self.session.relation(&name.value) else { return Ok(()) };
-        let has = |catalog: &&Catalog| {
-            catalog.relation(relation.name()).map(Relation::name) == Some(relation.name())
-        };
-        if has(&&self.session.temporary) {
-            return Ok(());
+    /// Checks that the user may create objects in some schema.
+    fn check_creator(self) -> Checked {
+        if self.holder.creates() { Ok(()) } else { Err(self.not_a_writer()) }
+    }
+
+    fn not_a_writer(self) -> SqlError {
+        let is_reader = self.user.role == Role::Reader;
+        self.holder.lacking(if is_reader {
+            "is a reader"
+        } else {
+            "has no CREATE privilege on any schema"
+        })
+    }
+
+    /// Runs a check on the exact name of a relation, unless it is temporary. The planner reports an
+    /// unknown name.
+    fn check_relation(self, name: &Ident, check: impl FnOnce(&str) -> Checked) -> Checked {
+        match self.session.relation(&name.value) {
+            Some(found) if !found.is_temporary() => {
+                check(found.name()).map_err(|it| it.or_at(name.span))
+            }
+            _ => Ok(()),
         }
-        let catalog = self.shared().find(has).unwrap_or(&self.session.catalog);
-        let checked = self.check_owner(catalog, Namespace::Relation, relation.name());
-        checked.map_err(|error| error.or_at(name.span))
+    }
+
+    pub(super) fn check_owns(self, name: &Ident) -> Checked {
+        self.check_relation(name, |name| self.check_owner(Namespace::Relation, name))
+    }
+
+    fn check_privilege(self, name: &Ident, privilege: Privilege) -> Checked {
+        self.check_relation(name, |name| {
+            self.needs.add(&self.session.catalog, name, privilege);
+            self.holder.check(name, privilege)
+        })
+    }
+
+    fn check_sees(self, name: &Ident) -> Checked {
+        self.check_relation(name, |name| {
+            if self.holder.sees(Namespace::Relation, name) {
+                Ok(())
+            } else {
+                self.holder.check(name, Privilege::Select)
+            }
+        })
+    }
+}
+
+/// Returns whether a statement changes all rows of a table without showing or using their values. It
+/// needs no SELECT privilege, although it is planned as a query of that table.
+pub(crate) fn reads_no_rows(statement: &Statement) -> bool {
+    let Statement::Table(command) = statement else { return false };
+    match &**command {
+        TableCommand::Write(write) => {
+            matches!(write.verb, Verb::Update | Verb::Delete)
+                && (write.with.is_none() && write.filter.is_none())
+                && (write.from.is_empty() && write.returning.is_empty())
+                && write.assignments.iter().all(|it| matches!(it.value, Expr::Value(_)))
+        }
+        command => matches!(command, TableCommand::Maintain(_, MaintenanceClause::Truncate)),
     }
 }
 

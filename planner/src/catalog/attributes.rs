@@ -21,6 +21,8 @@ const CHECKS: &str = "attribute checks";
 const INDEXES: &str = "attribute indexes";
 /// Belongs to a materialized view.
 pub(super) const NEXT_LAYOUT: &str = "attribute next layout";
+/// Belongs to a materialized view.
+pub(super) const RENAMED_INPUTS: &str = "attribute renamed inputs";
 /// Belongs to the target of a view's job on the timeline.
 pub(super) const VIEW_OUTPUT: &str = "attribute output of";
 /// The smallest FRESHNESS in release 0.2.
@@ -31,7 +33,7 @@ const FRESHNESS_MIN_MS_0_2: u64 = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Index {
-    /// The name as declared. It is unique in its catalog.
+    /// The name as declared. It is unique in the schema of its table.
     pub name: String,
     /// The names of its physical columns.
     pub columns: Vec<String>,
@@ -163,6 +165,7 @@ impl TableDefinition {
             (INDEXES, "CREATE INDEX"),
             (MUTABLE, "UPDATE or DELETE"),
             (NEXT_LAYOUT, "UPDATE or DELETE"),
+            (RENAMED_INPUTS, "renaming an input of a materialized view"),
         ];
         let has = |(key, name): (&str, _)| self.options.contains_key(key).then_some(name);
         self.enforced_feature().or_else(|| names.into_iter().find_map(has))

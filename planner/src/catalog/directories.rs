@@ -16,9 +16,19 @@ impl Catalog {
         let at = BTreeMap::from([("path".to_owned(), directory.to_owned())]);
         // A query names a directory in FROM or in a hint.
         let name = directory.rsplit('/').next().unwrap_or(directory);
+        // Most tables lie beside it, which is cheap to see.
+        let parent = &directory[..directory.len() - name.len()];
+        let is_other_directory = |path: &str| {
+            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
+            let other = path.strip_prefix(parent);
+            other.is_some_and(|other| {
+                !other.is_empty() && other != name && other.bytes().all(is_plain)
+            })
+        };
         let uses = |relation: &&Relation| match relation {
             Relation::Table(table) => {
-                overlap(DEFAULT_CONNECTOR, &table.options, &at)
+                table.options.get("path").is_some_and(|path| !is_other_directory(path))
+                    && overlap(DEFAULT_CONNECTOR, &table.options, &at)
                     || table.materialized_query().is_some_and(|query| query.contains(name))
             }
             Relation::View(view) => view.query_sql.contains(name),

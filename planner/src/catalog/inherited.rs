@@ -22,6 +22,7 @@ struct Shared {
 struct Used {
     relations: BTreeSet<String>,
     functions: BTreeSet<String>,
+    schemas: BTreeSet<String>,
 }
 
 impl PartialEq for Inherited {
@@ -43,6 +44,13 @@ impl Inherited {
         Some(relation)
     }
 
+    /// Counts a schema as used, because the search path has led to it or an object is created in it.
+    pub(crate) fn use_schema(&self, name: &str) {
+        if let Some(shared) = &self.0 {
+            lock(&shared.used).schemas.insert(name.to_owned());
+        }
+    }
+
     pub(crate) fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
         let shared = self.0.as_ref()?;
         let function = shared.catalog.function(name)?;
@@ -60,6 +68,7 @@ impl Catalog {
             catalog = before.clone();
             other.relations().for_each(|relation| catalog.put_relation(relation.clone()));
             other.functions().for_each(|function| catalog.put_function(Arc::clone(function)));
+            other.schemas.iter().for_each(|(name, _)| catalog.put_schema(name));
         }
         self.inherited = Inherited(Some(Arc::new(Shared { catalog, used: Mutex::default() })));
     }
@@ -69,7 +78,14 @@ impl Catalog {
     pub fn inherited_in_use(&self) -> Self {
         let Some(shared) = &self.inherited.0 else { return Self::default() };
         let used = lock(&shared.used);
-        shared.catalog.only(&used.relations, &used.functions)
+        let mut catalog = shared.catalog.only(&used.relations, &used.functions);
+        catalog.schemas = shared.catalog.schemas.only(&used.schemas);
+        catalog
+    }
+
+    /// Returns the catalog that all users share: the inherited one of a script, or else this one.
+    pub(crate) fn shared(&self) -> &Self {
+        self.inherited.catalog().unwrap_or(self)
     }
 
     pub(crate) fn inherited(&self) -> &Inherited {

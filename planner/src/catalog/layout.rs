@@ -49,6 +49,18 @@ impl MaterializedView {
 }
 
 impl TableDefinition {
+    /// Changes the query of the waiting layout, if there is one.
+    pub(super) fn rewrite_next_layout<E>(
+        &mut self,
+        rewrite: impl Fn(&str) -> Result<String, E>,
+    ) -> Result<(), E> {
+        if let Some(mut next) = self.attribute::<NextLayout>(NEXT_LAYOUT) {
+            next.layout.select = rewrite(&next.layout.select)?;
+            self.set_attribute(NEXT_LAYOUT, Some(&next));
+        }
+        Ok(())
+    }
+
     /// Changes a view and its record to the waiting layout, if that belongs to this build.
     pub(super) fn adopt_layout(&mut self, record: &mut Materialization, build: u64) {
         let next = self.attribute::<NextLayout>(NEXT_LAYOUT);

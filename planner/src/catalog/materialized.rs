@@ -13,8 +13,9 @@ use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions};
 use rainstorm_core::graph::ScanRequest;
 use serde::{Deserialize, Serialize};
 
-use super::attributes::VIEW_OUTPUT;
+use super::attributes::{RENAMED_INPUTS, VIEW_OUTPUT};
 use super::{Catalog, Namespace, Relation, TableDefinition, Unreadable, undeclared};
+use crate::settings::{Settings, TimelineUse};
 use crate::statement::CreateTable;
 use crate::types::{identifier_sql, text_sql};
 
@@ -43,6 +44,11 @@ impl MaterializedView {
         Self { table: Arc::new(table.with_materialization(&record)), query, record }
     }
 
+    /// Returns whether its query is in PostgreSQL's dialect.
+    pub(crate) fn is_postgres(&self) -> bool {
+        Settings::of_view(&self.record.settings, TimelineUse::None).is_ok_and(|it| it.is_postgres())
+    }
+
     /// Returns the view with another record.
     pub(crate) fn with_record(&self, record: &Materialization) -> Self {
         let table = Arc::new(self.table.with_materialization(record));
@@ -61,6 +67,25 @@ impl MaterializedView {
         Some(Self { table: Arc::clone(table), query, record })
     }
 
+    /// Returns the view after an object that it uses has been renamed. `rewrite` changes a query.
+    pub(crate) fn with_renamed_input<E>(
+        &self,
+        (from, to): (&str, &str),
+        rewrite: impl Fn(&str) -> Result<String, E>,
+    ) -> Result<Self, E> {
+        let (mut table, mut record) = (TableDefinition::clone(&self.table), self.record.clone());
+        let names = record.relations.iter_mut().chain(&mut record.followed);
+        names.filter(|name| *name == from).for_each(|name| to.clone_into(name));
+        record.select = rewrite(&record.select)?;
+        table.rewrite_next_layout(&rewrite)?;
+        let mut renamed: Vec<RenamedInput> = table.attribute(RENAMED_INPUTS).unwrap_or_default();
+        renamed.retain(|it| Some(it.build) >= record.served);
+        let (from, to) = (from.to_owned(), to.to_owned());
+        renamed.push(RenamedInput { build: record.build, from, to });
+        table.set_attribute(RENAMED_INPUTS, Some(&renamed));
+        Ok(Self::new(table, rewrite(&self.query)?, record))
+    }
+
     /// Returns its table without the query and the record.
     pub(crate) fn plain_table(&self) -> TableDefinition {
         self.table.without_view()
@@ -73,6 +98,14 @@ impl MaterializedView {
         let (query, record) = (text_sql(query), text_sql(&record.to_string()));
         format!("{open},\n  '{QUERY}' = {query},\n  '{RECORD}' = {record}\n)")
     }
+}
+
+/// An input that was renamed while `build` was the newest. The jobs up to that one keep the old name.
+#[derive(Serialize, Deserialize)]
+struct RenamedInput {
+    build: u64,
+    from: String,
+    to: String,
 }
 
 /// The record of a materialized view.
@@ -179,10 +212,11 @@ impl Materialization {
             let sql = sql.to_ascii_uppercase();
             sql.contains("SYSTEM_TIME") || sql.contains("ASOF")
         };
-        let mut views = catalog.relations().filter_map(|relation| match relation {
-            Relation::View(view) if self.relations.contains(&view.name) => Some(&view.query_sql),
-            _ => None,
-        });
+        let mut views =
+            self.relations.iter().filter_map(|name| match catalog.exact_relation(name)? {
+                Relation::View(view) => Some(&view.query_sql),
+                Relation::Table(_) => None,
+            });
         !table.is_ticked()
             || table.has_versions()
                 && (may_join_by_time(&self.select) || views.any(|sql| may_join_by_time(sql)))
@@ -192,15 +226,13 @@ impl Materialization {
     pub(crate) fn follow(&self, catalog: &mut Catalog, removals: &BTreeMap<String, u64>) {
         let interval = (self.freshness_ms / 20).clamp(POLL_MS.0, POLL_MS.1);
         for name in &self.followed {
-            let relations = Arc::make_mut(&mut catalog.relations);
-            let Some((_, Relation::Table(table))) = relations.get_mut(name) else {
-                continue;
-            };
-            let options = &mut Arc::make_mut(table).options;
+            let Some(mut table) = catalog.exact_table(name).cloned() else { continue };
+            let options = &mut Arc::make_mut(&mut table).options;
             options.insert(MONITOR_INTERVAL.to_owned(), format!("{interval} ms"));
             if let Some(&removal) = removals.get(name) {
                 ScanRequest::update(options, |scan| scan.last_removal = Some(removal));
             }
+            catalog.put_relation(Relation::Table(table));
         }
     }
 }
@@ -232,6 +264,34 @@ impl TableDefinition {
     pub fn view_id(&self) -> Option<&str> {
         let path = self.options.get("path").filter(|_| self.is_materialized_view())?;
         Some(path.rsplit_once('/')?.1.rsplit_once('-')?.0)
+    }
+
+    /// Returns the name that an input of this view had when a build began.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn input_name_in(&self, build: u64, name: &str) -> String {
+        let renamed: Vec<RenamedInput> = self.attribute(RENAMED_INPUTS).unwrap_or_default();
+        let since = renamed.into_iter().rev().filter(|it| it.build >= build);
+        since.fold(name.to_owned(), |name, it| if it.to == name { it.from } else { name })
+    }
+
+    /// Returns its record with the names that the inputs have in the definitions of its newest job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_of_job(
+        &self,
+        record: &Materialization,
+        definitions: &Catalog,
+    ) -> Materialization {
+        let mut record = record.clone();
+        for name in record.relations.iter_mut().chain(&mut record.followed) {
+            // The job may have been submitted after the renaming.
+            let former = self.input_name_in(record.build, name);
+            if definitions.exact_relation(&former).is_some() {
+                *name = former;
+            }
+        }
+        record
     }
 
     /// Returns the name of the view, if this is the table into which its job on the timeline inserts.
@@ -316,15 +376,11 @@ impl Catalog {
     }
 
     /// Returns the materialized views that use the table, view or function with exactly this name,
-    /// also through plain views. It parses only the records that have the name.
+    /// also through plain views.
     pub(crate) fn views_using(&self, namespace: Namespace, name: &str) -> Vec<MaterializedView> {
-        let quoted = serde_json::json!(name).to_string();
-        let candidates = self.relations().filter_map(|relation| match relation {
-            Relation::Table(table) if table.options.get(RECORD)?.contains(&quoted) => {
-                MaterializedView::of(table)
-            }
-            _ => None,
-        });
+        let candidates = self.mentioning(Namespace::Relation, name).into_iter();
+        let candidates =
+            candidates.filter_map(|name| MaterializedView::of(self.exact_table(name)?));
         let uses = |view: &MaterializedView| {
             let Materialization { relations, functions, .. } = &view.record;
             let names = if namespace == Namespace::Relation { relations } else { functions };
@@ -336,9 +392,9 @@ impl Catalog {
     /// Finds a table by its exact name.
     #[must_use]
     pub fn exact_table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
-        match self.relations.get(name)? {
-            (_, Relation::Table(table)) => Some(table),
-            (_, Relation::View(_)) => None,
+        match self.exact_relation(name)? {
+            Relation::Table(table) => Some(table),
+            Relation::View(_) => None,
         }
     }
 }

@@ -1,13 +1,17 @@
-//! The catalog: definitions of tables, views and SQL functions.
+//! The catalog: definitions of tables, views and SQL functions, their schemas and their grants.
 
 mod attributes;
+mod changes;
+mod dependencies;
 mod directories;
+mod entries;
+mod grants;
 mod inherited;
 mod layout;
 mod materialized;
 mod metadata;
 mod objects;
-mod owners;
+mod schemas;
 mod source;
 mod system;
 
@@ -30,11 +34,20 @@ use sqlparser::ast::{Expr, Query};
 #[doc(hidden)]
 pub use self::attributes::Index;
 pub(crate) use self::attributes::{is_attribute, is_constraint};
+#[doc(hidden)]
+pub use self::changes::Difference;
+pub use self::changes::{Change, Namespace};
+pub(crate) use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
+#[doc(hidden)]
+pub use self::grants::Privilege;
+pub(crate) use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;
 pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};
 pub use self::objects::{Catalog, Unreadable};
-pub use self::owners::{Change, Namespace};
+pub(crate) use self::schemas::{
+    DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public, short_name,
+};
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
@@ -346,6 +359,10 @@ pub struct ViewDefinition {
 }
 
 impl ViewDefinition {
+    pub(crate) fn is_postgres(&self) -> bool {
+        self.pin().dialect == Some(Dialect::Postgres)
+    }
+
     /// Returns the dialect and the time zone that it was created with.
     pub(crate) fn pin(&self) -> Pin {
         Pin::of_query(&self.query).unwrap_or(Pin::IMPLICIT)
@@ -412,6 +429,13 @@ impl Relation {
                 .map(Box::new)
                 .map_or(RelationKind::Table(table), RelationKind::MaterializedView),
             Self::View(view) => RelationKind::View(view),
+        }
+    }
+
+    pub(crate) fn is_temporary(&self) -> bool {
+        match self {
+            Self::Table(table) => table.temporary,
+            Self::View(view) => view.temporary,
         }
     }
 

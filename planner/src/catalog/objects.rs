@@ -1,10 +1,24 @@
 //! The [`Catalog`], which holds definitions by name.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{FunctionDefinition, Namespace, Relation, inherited, owners};
+use super::entries::Entries;
+use super::grants::DefaultGrants;
+use super::{Access, FunctionDefinition, Namespace, Relation, dependencies, inherited};
 use crate::statement::ObjectKind;
+
+/// Evaluates an expression with the entries of a namespace, whose types differ.
+macro_rules! in_namespace {
+    ($namespace:expr, $($catalog:expr => $entries:ident),+; $body:expr) => {
+        match $namespace {
+            Namespace::Relation => { $(let Catalog { relations: $entries, .. } = $catalog;)+ $body }
+            Namespace::Function => { $(let Catalog { functions: $entries, .. } = $catalog;)+ $body }
+            Namespace::Schema => { $(let Catalog { schemas: $entries, .. } = $catalog;)+ $body }
+            Namespace::Role => { $(let Catalog { roles: $entries, .. } = $catalog;)+ $body }
+        }
+    };
+}
+pub(super) use in_namespace;
 
 /// A stored definition that could not be loaded. Its text is kept, so that loading a catalog and
 /// saving it again loses nothing.
@@ -28,32 +42,27 @@ impl Unreadable {
     }
 }
 
-/// A set of tables, views and functions.
+/// A set of tables, views, functions, schemas and roles.
 ///
-/// A lookup prefers an exact match of the name. Otherwise it accepts a case-insensitive match, if
-/// there is exactly one.
+/// A table or view is named `schema.name`, unless it is in the schema `public`. A lookup prefers an
+/// exact match of the name. Otherwise it accepts a case-insensitive match, if there is exactly one.
 ///
 /// Each object has an id, which it keeps if it is altered, renamed or replaced. Ids increase in the
 /// order of creation, and are not used again.
 ///
 /// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
-    pub(super) relations: Arc<BTreeMap<String, (u64, Relation)>>,
-    pub(super) functions: BTreeMap<String, (u64, Arc<FunctionDefinition>)>,
-    pub(super) unreadable: Vec<(u64, Unreadable)>,
     next: u64,
+    pub(super) relations: Entries<Relation>,
+    pub(super) functions: Entries<Arc<FunctionDefinition>>,
+    /// `public` always exists, but has an entry only once its grants have been changed.
+    pub(super) schemas: Entries<()>,
+    pub(super) roles: Entries<()>,
+    /// The default privileges that apply in every schema.
+    pub(crate) default_grants: Arc<DefaultGrants>,
+    pub(super) unreadable: Vec<(u64, Unreadable, Access)>,
     pub(super) inherited: inherited::Inherited,
-    pub(super) owners: owners::Owners,
-}
-
-impl PartialEq for Catalog {
-    fn eq(&self, other: &Self) -> bool {
-        let Self { relations, functions, unreadable, next, inherited, owners } = self;
-        (next, functions, unreadable) == (&other.next, &other.functions, &other.unreadable)
-            && (Arc::ptr_eq(relations, &other.relations) || *relations == other.relations)
-            && (inherited, owners) == (&other.inherited, &other.owners)
-    }
 }
 
 impl Catalog {
@@ -64,8 +73,8 @@ impl Catalog {
         functions: impl IntoIterator<Item = &'a String>,
     ) -> Self {
         Self {
-            relations: Arc::new(pick(&self.relations, relations)),
-            functions: pick(&self.functions, functions),
+            relations: self.relations.only(relations),
+            functions: self.functions.only(functions),
             next: self.next,
             inherited: self.inherited.clone(),
             ..Self::default()
@@ -74,52 +83,75 @@ impl Catalog {
 
     /// Finds a table or view.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
-        find(&self.relations, name).map(|(_, relation)| relation)
+        self.relations.find(name).map(|(_, entry)| &*entry.value)
+    }
+
+    /// Finds a table or view by its exact name.
+    pub(crate) fn exact_relation(&self, name: &str) -> Option<&Relation> {
+        self.relations.exact(name).map(|entry| &*entry.value)
     }
 
     /// Finds a function.
     pub fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
-        find(&self.functions, name).map(|(_, function)| function)
+        self.functions.find(name).map(|(_, entry)| &*entry.value)
     }
 
     /// Returns tables and views, sorted by name.
     pub fn relations(&self) -> impl Iterator<Item = &Relation> {
-        self.relations.values().map(|(_, relation)| relation)
+        self.relations.iter().map(|(_, entry)| &*entry.value)
     }
 
     /// Returns the functions, sorted by name.
     pub fn functions(&self) -> impl Iterator<Item = &Arc<FunctionDefinition>> {
-        self.functions.values().map(|(_, function)| function)
+        self.functions.iter().map(|(_, entry)| &*entry.value)
     }
 
     /// Returns the tables and views, each with its id.
     pub(crate) fn ordered_relations(&self) -> impl Iterator<Item = (u64, &Relation)> {
-        self.relations.values().map(|(id, relation)| (*id, relation))
+        self.relations.iter().map(|(_, entry)| (entry.id, &*entry.value))
     }
 
     /// Returns the functions, each with its id.
     pub(crate) fn ordered_functions(
         &self,
     ) -> impl Iterator<Item = (u64, &Arc<FunctionDefinition>)> {
-        self.functions.values().map(|(id, function)| (*id, function))
+        self.functions.iter().map(|(_, entry)| (entry.id, &*entry.value))
     }
 
     /// Returns the definitions that could not be loaded, oldest first.
     pub fn unreadable(&self) -> impl Iterator<Item = &Unreadable> {
-        self.unreadable.iter().map(|(_, unreadable)| unreadable)
+        self.unreadable.iter().map(|(_, unreadable, _)| unreadable)
     }
 
-    /// Returns the definitions that could not be loaded, each with its id.
-    pub(crate) fn ordered_unreadable(&self) -> impl Iterator<Item = (u64, &Unreadable)> {
-        self.unreadable.iter().map(|(id, unreadable)| (*id, unreadable))
+    /// Returns the definitions that could not be loaded, each with its id and its grants.
+    pub(crate) fn ordered_unreadable(&self) -> &[(u64, Unreadable, Access)] {
+        &self.unreadable
+    }
+
+    /// Returns the sorted names in a namespace.
+    pub(crate) fn names_in(&self, namespace: Namespace) -> Vec<&str> {
+        in_namespace!(namespace, self => entries; entries.iter().map(|(name, _)| name).collect())
+    }
+
+    /// Returns the names of all objects.
+    pub(crate) fn names(&self) -> impl Iterator<Item = (Namespace, &str)> {
+        let named = |space| self.names_in(space).into_iter().map(move |name| (space, name));
+        Namespace::ALL.into_iter().flat_map(named)
+    }
+
+    /// Returns the names that equal this one if case is ignored.
+    pub(crate) fn spellings(&self, namespace: Namespace, name: &str) -> Vec<&str> {
+        in_namespace!(namespace, self => entries; entries.spellings_of(name).collect())
+    }
+
+    /// Returns the exact name of the object that a name refers to.
+    pub(crate) fn declared(&self, namespace: Namespace, name: &str) -> Option<&str> {
+        in_namespace!(namespace, self => entries; entries.find(name).map(|(name, _)| name))
     }
 
     /// Returns the id of the object that a name refers to.
     pub(crate) fn id(&self, namespace: Namespace, name: &str) -> Option<u64> {
-        match namespace {
-            Namespace::Relation => find(&self.relations, name).map(|(id, _)| *id),
-            Namespace::Function => find(&self.functions, name).map(|(id, _)| *id),
-        }
+        in_namespace!(namespace, self => entries; entries.find(name).map(|(_, entry)| entry.id))
     }
 
     /// Returns the id that the next new object gets.
@@ -133,43 +165,61 @@ impl Catalog {
     }
 
     /// Keeps a definition that could not be loaded.
-    pub(crate) fn put_unreadable(&mut self, unreadable: Unreadable) {
-        self.unreadable.push((self.next, unreadable));
+    pub(crate) fn put_unreadable(&mut self, unreadable: Unreadable, access: Access) {
+        self.unreadable.push((self.next, unreadable, access));
         self.next += 1;
     }
 
     /// Removes the unreadable definitions with exactly this name. Returns whether there were any.
     pub(crate) fn remove_unreadable(&mut self, kind: ObjectKind, name: &str) -> bool {
         let before = self.unreadable.len();
-        self.unreadable.retain(|(_, unreadable)| !unreadable.is_named(kind, name));
+        self.unreadable.retain(|(_, unreadable, _)| !unreadable.is_named(kind, name));
         self.unreadable.len() < before
     }
 
     /// Adds a table or view, replacing any that has exactly the same name.
     pub fn put_relation(&mut self, relation: Relation) {
         self.remove_unreadable(ObjectKind::Table, relation.name());
-        let relations = Arc::make_mut(&mut self.relations);
-        put(relations, &mut self.next, relation.name().to_owned(), relation);
+        let (name, mentions) = (relation.name().to_owned(), dependencies::of_relation(&relation));
+        self.relations.put(&mut self.next, &name, relation, mentions);
     }
 
     /// Replaces the table or view that has exactly this name with one that may have another.
     pub(crate) fn replace_relation(&mut self, name: &str, relation: Relation) {
-        let relations = Arc::make_mut(&mut self.relations);
-        if let Some(entry) = relations.remove(name) {
-            relations.insert(relation.name().to_owned(), entry);
-        }
+        self.relations.rename(name, relation.name());
         self.put_relation(relation);
     }
 
     /// Adds a function, replacing any that has exactly the same name.
     pub fn put_function(&mut self, function: Arc<FunctionDefinition>) {
         self.remove_unreadable(ObjectKind::Function, &function.name);
-        put(&mut self.functions, &mut self.next, function.name.clone(), function);
+        let (name, mentions) = (function.name.clone(), dependencies::in_syntax(&*function.body));
+        self.functions.put(&mut self.next, &name, function, mentions);
+    }
+
+    /// Adds a schema.
+    pub(crate) fn put_schema(&mut self, name: &str) {
+        self.schemas.put(&mut self.next, name, (), Vec::new());
+    }
+
+    /// Renames a schema, but not its tables and views.
+    pub(crate) fn rename_schema(&mut self, name: &str, to: &str) {
+        self.schemas.rename(name, to);
+    }
+
+    /// Adds a role.
+    pub(crate) fn put_role(&mut self, name: &str) {
+        self.roles.put(&mut self.next, name, (), Vec::new());
+    }
+
+    /// Removes the object with exactly this name.
+    pub(crate) fn remove_exact(&mut self, namespace: Namespace, name: &str) {
+        in_namespace!(namespace, self => entries; drop(entries.remove(name)));
     }
 
     /// Removes the table or view with exactly this name.
     pub(crate) fn remove_exact_relation(&mut self, name: &str) {
-        Arc::make_mut(&mut self.relations).remove(name);
+        self.relations.remove(name);
     }
 
     /// Removes the function with exactly this name.
@@ -180,36 +230,12 @@ impl Catalog {
     /// Removes the table or view that [`relation`](Self::relation) finds for `name`.
     pub fn remove_relation(&mut self, name: &str) -> Option<Relation> {
         let name = self.relation(name)?.name().to_owned();
-        Arc::make_mut(&mut self.relations).remove(&name).map(|(_, relation)| relation)
+        self.relations.remove(&name).map(|entry| Arc::unwrap_or_clone(entry.value))
     }
 
     /// Removes the function that [`function`](Self::function) finds for `name`.
     pub fn remove_function(&mut self, name: &str) -> Option<Arc<FunctionDefinition>> {
         let name = self.function(name)?.name.clone();
-        self.functions.remove(&name).map(|(_, function)| function)
+        self.functions.remove(&name).map(|entry| Arc::unwrap_or_clone(entry.value))
     }
-}
-
-/// A replaced object keeps its id, because others may depend on it.
-fn put<T>(map: &mut BTreeMap<String, (u64, T)>, next: &mut u64, name: String, value: T) {
-    let id = map.get(&name).map_or(*next, |(id, _)| *id);
-    *next += 1;
-    map.insert(name, (id, value));
-}
-
-fn pick<'a, T: Clone>(
-    map: &BTreeMap<String, T>,
-    names: impl IntoIterator<Item = &'a String>,
-) -> BTreeMap<String, T> {
-    names.into_iter().filter_map(|name| Some((name.clone(), map.get(name)?.clone()))).collect()
-}
-
-fn find<'a, T>(map: &'a BTreeMap<String, T>, name: &str) -> Option<&'a T> {
-    map.get(name).or_else(|| {
-        let mut found = map.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
-        match (found.next(), found.next()) {
-            (Some((_, value)), None) => Some(value),
-            _ => None,
-        }
-    })
 }

@@ -4,16 +4,15 @@
 
 use std::sync::Arc;
 
-use rainstorm_core::connector::{Connector, DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::connector::{Connector, DIALECT};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::log::check_reads_log;
-use super::{Definer, is_own, layer, relation_exists};
-use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition, is_attribute};
+use super::{Definer, layer};
+use crate::catalog::{Relation, TableDefinition, is_attribute};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::pin::Pin;
-use crate::query::view_schema;
 use crate::session::Session;
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
@@ -33,10 +32,7 @@ impl Definer<'_> {
         alteration: &Alteration,
         span: Span,
     ) -> Result<Arc<TableDefinition>, SqlErrors> {
-        let altered = Arc::new(match alteration {
-            Alteration::Rename(name) => self.renamed(session, table, name)?,
-            _ => self.redefined(session, table, alteration, span)?,
-        });
+        let altered = Arc::new(self.redefined(session, table, alteration, span)?);
         check_reads_log(&altered, table, span)?;
         if (altered.enforced_feature(), altered.defaults())
             != (table.enforced_feature(), table.defaults())
@@ -48,7 +44,7 @@ impl Definer<'_> {
         let mut after = session.clone();
         layer(&mut after, table.temporary)
             .replace_relation(&table.name, Relation::Table(Arc::clone(&altered)));
-        self.check_views(session, &after, span)?;
+        self.check_views([session, &after], &[&table.name], span)?;
         *session = after;
         Ok(altered)
     }
@@ -115,62 +111,6 @@ impl Definer<'_> {
         let mut own = self.session_of(session, Pin { dialect: Some(table.dialect()), zone: None });
         own.temporary.put_relation(Relation::Table(Arc::new(base)));
         self.define_table(self.context(&own), &create)
-    }
-
-    fn renamed(
-        &self,
-        session: &Session,
-        table: &TableDefinition,
-        name: &Ident,
-    ) -> Result<TableDefinition, SqlErrors> {
-        if !is_own(session, &table.name) {
-            let message =
-                format!("a script cannot rename '{}', a table of the catalog", table.name);
-            return Err(invalid(name.span, message).with_help("use `rainstorm sql`").into());
-        }
-        // The new name must neither hide another object nor be hidden.
-        for temporary in [true, false] {
-            relation_exists(session, name, CreateMode { temporary, ..CreateMode::default() }, "")?;
-        }
-        let is_respelled = name.value.eq_ignore_ascii_case(&table.name);
-        let is_it = |name: &String| name.eq_ignore_ascii_case(&table.name) && !is_respelled;
-        let keys = [DEAD_LETTER_TABLE.key, SINK_DEAD_LETTER_TABLE.key];
-        for relation in session.temporary.relations().chain(session.catalog.relations()) {
-            let Relation::Table(other) = relation else { continue };
-            if keys.iter().filter_map(|key| other.options.get(*key)).any(is_it) {
-                let (name, span) = (&table.name, name.span);
-                let message = format!("'{name}' is the dead-letter table of '{}'", other.name);
-                return Err(invalid(span, message).with_help("reset that option first").into());
-            }
-        }
-        if table.temporary && !is_respelled {
-            // Its views would silently read the shared table that it hides.
-            let mut without = session.clone();
-            without.temporary.remove_exact_relation(&table.name);
-            without.catalog.remove_relation(&table.name);
-            self.check_views(session, &without, name.span)?;
-        }
-        Ok(TableDefinition { name: name.value.clone(), ..table.clone() })
-    }
-
-    /// Refuses a change after which a view that was valid is no longer.
-    fn check_views(&self, before: &Session, after: &Session, span: Span) -> Result<(), SqlErrors> {
-        let bind = |session: &Session, view: &ViewDefinition| {
-            view_schema(self.context(session), view, span)
-        };
-        let layers = [&after.temporary, &after.catalog];
-        for relation in layers.into_iter().flat_map(Catalog::relations) {
-            if let Relation::View(view) = relation
-                && let Err(errors) = bind(after, view)
-                && bind(before, view).is_ok()
-            {
-                let reason = errors.0.first().map_or("", |error| &error.message);
-                let message = format!("this change would break view '{}': {reason}", view.name);
-                let help = "drop the view, and create it again after the change";
-                return Err(invalid(span, message).with_help(help).into());
-            }
-        }
-        Ok(())
     }
 }
 

@@ -9,12 +9,12 @@ use sqlparser::tokenizer::Span;
 use super::Definer;
 use crate::catalog::{
     Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
-    ViewDefinition,
+    ViewDefinition, possible_dependents,
 };
 use crate::error::{SqlError, SqlErrorCode};
-use crate::query;
 use crate::session::Session;
-use crate::statement::ObjectKind;
+use crate::statement::{Drop, ObjectKind};
+use crate::{access, query};
 
 /// An object that a view may use, by its exact name.
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +43,7 @@ impl Definer<'_> {
     /// Returns the views of the shared catalog, materialized or not, that use an object directly or
     /// through plain views.
     pub(crate) fn dependents(&self, session: &Session, object: Dependency<'_>) -> Vec<Relation> {
+        let _others = access::unrestricted();
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
         let materialized = object.materialized_views(&session.catalog);
         let depends = |relation: &&Relation| match relation {
@@ -54,7 +55,60 @@ impl Definer<'_> {
                 object.is_in(&recording.catalog.inherited_in_use())
             }
         };
-        session.catalog.relations().filter(depends).cloned().collect()
+        let (Dependency::Relation(name) | Dependency::Function(name)) = object;
+        let names = possible_dependents(&[&session.catalog], name).into_iter();
+        names
+            .filter_map(|name| session.catalog.exact_relation(name))
+            .filter(depends)
+            .cloned()
+            .collect()
+    }
+
+    /// Refuses a change of the objects with these names if a view that was valid is then no longer.
+    pub(super) fn check_views(
+        &self,
+        [before, after]: [&Session; 2],
+        changed: &[&str],
+        span: Span,
+    ) -> Result<(), SqlError> {
+        let _others = access::unrestricted();
+        let bind =
+            |session: &Session, layer: &Catalog, name: &str| match layer.exact_relation(name)? {
+                Relation::View(view) => Some(query::view_schema(self.context(session), view, span)),
+                Relation::Table(_) => None,
+            };
+        for name in changed.iter().flat_map(|name| possible_dependents(&layers(after), name)) {
+            for (earlier, later) in layers(before).into_iter().zip(layers(after)) {
+                if let Some(Err(errors)) = bind(after, later, name)
+                    && let Some(Ok(_)) = bind(before, earlier, name)
+                {
+                    let reason = errors.0.first().map_or("", |error| &error.message);
+                    let message = format!("this change would break view '{name}': {reason}");
+                    let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+                    return Err(
+                        error.with_help("drop the view, and create it again after the change")
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// In PostgreSQL's dialect, refuses to drop a table or view that a plain view reads.
+    pub(crate) fn check_droppable(&self, session: &Session, drop: &Drop) -> Result<(), SqlError> {
+        let name = &drop.name.value;
+        let is_checked = session.settings.is_postgres()
+            && drop.kind != ObjectKind::Function
+            && session.temporary.relation(name).is_none();
+        let Some(name) = session.catalog.relation(name).map(Relation::name).filter(|_| is_checked)
+        else {
+            return Ok(());
+        };
+        let dependents = self.dependents(session, Dependency::Relation(name));
+        let Some(view) = dependents.first().map(Relation::name) else { return Ok(()) };
+        let message = format!("cannot drop '{name}': view '{view}' depends on it");
+        let error = SqlError::at(SqlErrorCode::HasDependents, drop.name.span, message);
+        Err(error.with_help("drop that view first, or add CASCADE"))
     }
 }
 
@@ -78,7 +132,7 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
     };
     let mut changes = after.changes_since(before);
     changes.retain(|(space, name, change)| match (space, change) {
-        (_, Change::Created) => false,
+        (_, Change::Created) | (Namespace::Schema | Namespace::Role, _) => false,
         (Namespace::Relation, _) => !reads_alike(before.relation(name), after.relation(name)),
         (Namespace::Function, _) => before.function(name) != after.function(name),
     });
@@ -115,4 +169,8 @@ fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
     };
     before.view_id().is_some_and(|id| after.view_id() == Some(id))
         || for_readers(before) == for_readers(after)
+}
+
+fn layers(session: &Session) -> [&Catalog; 2] {
+    [&session.temporary, &session.catalog]
 }

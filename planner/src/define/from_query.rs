@@ -14,7 +14,7 @@ use super::log::log_of;
 use super::{Definer, layer};
 use crate::catalog::{Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
-use crate::parse::type_from_text;
+use crate::parse::{INTERVAL, type_from_text};
 use crate::session::Session;
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
@@ -139,7 +139,11 @@ pub(super) fn column_for(
         (other, None | Some(LabelledType::Numeric | LabelledType::Varchar)) => type_sql(other),
         (other, Some(element)) => type_sql(other).replace("STRING", element.name()),
     };
-    let Some(data_type) = type_from_text(&declared).filter(|it| *it != DataType::Null) else {
+    let data_type = match field.data_type() {
+        DataType::Interval(_) | DataType::Duration(_) => Some(INTERVAL),
+        _ => type_from_text(&declared).filter(|it| *it != DataType::Null),
+    };
+    let Some(data_type) = data_type else {
         let message =
             format!("column '{}' has type {declared}, which cannot be stored", field.name());
         let error = SqlError::at(SqlErrorCode::Type, span, message);

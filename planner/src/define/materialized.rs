@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::{DataType, Field, Schema};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::connector::SINK_PARALLELISM;
@@ -125,7 +125,10 @@ impl Definer<'_> {
         // Only such keys allow compaction by key.
         let is_sortable = |column: &usize| {
             schema.fields().get(*column).map(|field| field.data_type()).is_some_and(|it| {
-                !holds_floats(it) && RowConverter::supports_fields(&[SortField::new(it.clone())])
+                let is_interval = matches!(it, DataType::Interval(_) | DataType::Duration(_));
+                !holds_floats(it)
+                    && !is_interval
+                    && RowConverter::supports_fields(&[SortField::new(it.clone())])
             })
         };
         Ok(match output.upsert_key {
@@ -181,12 +184,10 @@ fn note_dependencies(
     used: &Catalog,
     create: &CreateView,
 ) -> Result<(), SqlError> {
-    let is_temporary = |relation: &&Relation| match relation {
-        Relation::Table(table) => table.temporary,
-        Relation::View(view) => view.temporary,
-    };
     let function = used.functions().find(|it| it.temporary).map(|it| it.name.as_str());
-    if let Some(name) = used.relations().find(is_temporary).map(Relation::name).or(function) {
+    if let Some(name) =
+        used.relations().find(|it| it.is_temporary()).map(Relation::name).or(function)
+    {
         let message = format!("a materialized view of the temporary '{name}' is not supported");
         return Err(unsupported(create.name.span, message).with_help("create it without TEMPORARY"));
     }

@@ -10,11 +10,13 @@ mod function;
 mod like;
 mod log;
 mod materialized;
+mod rename;
 mod table;
 
 use std::sync::Arc;
 
 use rainstorm_core::connector::DIALECT;
+use rainstorm_core::secret::{MASK, SecretKeys};
 use sqlparser::ast::{Ident, Query};
 
 pub(crate) use self::comment::set_comment;
@@ -22,9 +24,11 @@ pub(crate) use self::dependents::{Dependency, check_views_intact};
 pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;
 pub(crate) use self::log::log_of;
+pub(crate) use self::rename::Renaming;
 use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::pin::Pin;
+use crate::passwords::Passwords;
 use crate::query;
 use crate::resolve::{is_built_in, resolve_query};
 use crate::session::{QueryContext, Session};
@@ -190,7 +194,13 @@ pub(crate) fn warnings(session: &Session, create: &CreateTable) -> Vec<String> {
 /// Returns the connector's warnings about a table.
 pub(crate) fn warnings_of(table: &TableDefinition) -> Vec<String> {
     let warnings = table.implementation().into_iter().flat_map(|it| it.warnings(&table.options));
-    warnings.map(|warning| format!("table '{}': {warning}", table.name)).collect()
+    let has_password = || Passwords::find(&table.to_sql()).masked().contains(MASK);
+    let exposed =
+        (!SecretKeys::installed().is_empty() && !table.temporary && has_password()).then(|| {
+            "its password is stored without encryption; use CREATE SECRET and {{secret:NAME}}"
+                .to_owned()
+        });
+    warnings.chain(exposed).map(|warning| format!("table '{}': {warning}", table.name)).collect()
 }
 
 /// Returns a notice if the table's name is taken and IF NOT EXISTS makes the statement a no-op.

@@ -11,6 +11,8 @@ use crate::catalog::{Column, ColumnKind, TableDefinition, is_constraint};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
 use crate::infer;
+use crate::parse::INTERVAL;
+use crate::query::is_writable;
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
@@ -51,6 +53,7 @@ impl Definer<'_> {
         }
         if self.checked {
             let CreateTable { name, options, columns, .. } = create;
+            check_intervals(&table, create)?;
             check_options(&table, options, columns, name.span)?;
         }
         self.set_constraints(context, &mut table, create)?;
@@ -116,6 +119,28 @@ impl Definer<'_> {
         }
         Ok(())
     }
+}
+
+/// Refuses intervals in external tables, and in keys, where `1 day` would differ from `24 hours`.
+fn check_intervals(table: &TableDefinition, create: &CreateTable) -> Result<(), SqlError> {
+    let has_parquet = table.options.get("format").is_some_and(|format| format == "parquet");
+    for Column { name, .. } in
+        table.columns.iter().filter(|it| it.data_type == INTERVAL && !it.is_computed())
+    {
+        let place = if !has_parquet || !is_writable(table) {
+            "outside a materialized view or a table without a connector"
+        } else if table.primary_key.contains(name) || table.partitioned_by.contains(name) {
+            "in a primary key or a partition"
+        } else {
+            continue;
+        };
+        let clause = create.columns.iter().find(|it| it.name.value == *name);
+        let message = format!("column '{name}' has type INTERVAL, which cannot be stored {place}");
+        let span = clause.map_or(create.name.span, |it| it.name.span);
+        let error = SqlError::at(SqlErrorCode::Type, span, message);
+        return Err(error.with_help("use another type, and CAST the values"));
+    }
+    Ok(())
 }
 
 fn set_dialect(context: QueryContext<'_>, table: &mut TableDefinition) {

@@ -20,6 +20,9 @@ impl StatementParser<'_> {
     /// Parses what follows ALTER TABLE.
     pub(super) fn parse_alter_table(&mut self) -> Result<Statement, SqlError> {
         let table = self.parse_table_name()?;
+        if let Some(statement) = self.parse_move(&table, None)? {
+            return Ok(statement);
+        }
         if let Some(clause) = self.parse_maintenance()? {
             return Ok(maintain(table, clause));
         }
@@ -35,13 +38,9 @@ impl StatementParser<'_> {
         if !is_column && !self.accept("TABLE") && !self.accept("VIEW") {
             return self.unsupported_or_expected("TABLE, VIEW or COLUMN");
         }
-        let mut names = vec![self.parser.parse_identifier()?];
-        while self.parser.consume_token(&Token::Period) {
-            names.push(self.parser.parse_identifier()?);
-        }
+        let mut names = self.parse_parts()?;
         let column = is_column.then(|| names.pop()).flatten();
-        let Some(relation) = names.pop().filter(|_| names.iter().all(|it| it.value == "public"))
-        else {
+        let Some(relation) = crate::names::joined(&names) else {
             return Ok(self
                 .parser
                 .expected("the name of a table or view", self.parser.peek_token())?);
@@ -137,9 +136,6 @@ impl StatementParser<'_> {
             return Ok(Alteration::Reset(keys));
         }
         if self.accept("RENAME") {
-            if self.accept("TO") {
-                return Ok(Alteration::Rename(self.parse_name()?));
-            }
             return Err(self.refusal("ALTER TABLE … RENAME of a column", "rename it in a view"));
         }
         if self.next_is("PARTITION") {

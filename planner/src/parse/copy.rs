@@ -35,7 +35,7 @@ impl StatementParser<'_> {
     /// Parses `table [(column, …)]` as the query that selects those columns.
     fn parse_copied_table(&mut self) -> Result<Box<Query>, SqlError> {
         let start = self.parser.index();
-        let span = self.parse_dotted_name()?.span;
+        let span = self.parse_name()?.span;
         let name = self.tokens_since(start);
         let start = self.parser.index();
         let columns = if self.parser.peek_token_ref().token == Token::LParen {

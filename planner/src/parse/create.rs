@@ -30,6 +30,10 @@ impl StatementParser<'_> {
             self.parse_create_secret(mode)
         } else if self.accept("USER") {
             self.parse_create_user(mode)
+        } else if self.accept("ROLE") {
+            self.parse_create_role(mode)
+        } else if self.accept_schema() {
+            self.parse_create_schema(mode)
         } else if self.accept("TOKEN") {
             self.parse_create_token(mode)
         } else {

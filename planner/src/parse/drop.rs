@@ -1,4 +1,4 @@
-//! Parsing of DROP TABLE, VIEW and FUNCTION.
+//! Parsing of DROP.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
@@ -8,7 +8,22 @@ use crate::error::SqlError;
 use crate::statement::{Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 
 impl StatementParser<'_> {
-    pub(super) fn parse_drop(&mut self) -> Result<Statement, SqlError> {
+    /// Parses what follows the word DROP.
+    pub(super) fn parse_any_drop(&mut self) -> Result<Statement, SqlError> {
+        match () {
+            () if self.accept("INDEX") => self.parse_drop_index(),
+            () if self.accept("SECRET") => self.parse_drop_secret(),
+            () if self.accept("USER") => self.parse_drop_user(),
+            () if self.accept("ROLE") => self.parse_drop_role(),
+            () if self.accept("JOB") => self.parse_drop_job(),
+            () if self.accept("TOKEN") => self.parse_drop_token(),
+            () if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
+            () if self.accept_schema() => self.parse_drop_schema(),
+            () => self.parse_drop(),
+        }
+    }
+
+    fn parse_drop(&mut self) -> Result<Statement, SqlError> {
         let temporary = self.accept("TEMPORARY");
         self.accept("SYSTEM");
         let kind = self.parse_object_kind()?;

@@ -20,7 +20,13 @@ impl StatementParser<'_> {
         mode: CreateMode,
     ) -> Result<Statement, SqlError> {
         let mode = self.parse_if_not_exists(mode);
-        let name = self.parse_name()?;
+        let (name, short) = self.parse_written_table()?;
+        if short.is_some() {
+            let error = unsupported(name.span, "a function in a schema is not supported");
+            return Err(
+                error.with_help("functions are in public, and are found on every search path")
+            );
+        }
         if self.next_is("AS") {
             let message = "functions written in another language are not supported";
             return Err(unsupported(self.parser.peek_token_ref().span, message)

@@ -97,6 +97,9 @@ impl StatementParser<'_> {
 
     pub(super) fn parse_alter_materialized(&mut self) -> Result<Statement, SqlError> {
         let view = self.parse_view_name()?;
+        if let Some(statement) = self.parse_move(&view, Some("materialized view"))? {
+            return Ok(statement);
+        }
         let alterations = [
             ("SUSPEND", ViewAlteration::Suspend),
             ("RESUME", ViewAlteration::Resume),
@@ -105,9 +108,10 @@ impl StatementParser<'_> {
         match alterations.into_iter().find(|(word, _)| self.accept(word)) {
             Some((_, ViewAlteration::Refresh)) => Ok(self.parse_force(view)),
             Some((_, alteration)) => Ok(statement(ViewCommand::Alter(view, alteration))),
-            None => {
-                Ok(self.parser.expected("SUSPEND, RESUME or REFRESH", self.parser.peek_token())?)
-            }
+            None => Ok(self.parser.expected(
+                "SUSPEND, RESUME, REFRESH, RENAME TO, SET SCHEMA or OWNER TO",
+                self.parser.peek_token(),
+            )?),
         }
     }
 

@@ -13,6 +13,7 @@ mod drop;
 mod error;
 mod failures;
 mod function;
+mod grant;
 mod hint;
 mod index;
 mod instant_literal;
@@ -24,7 +25,9 @@ mod operators;
 mod paths;
 pub(crate) mod pattern;
 pub(crate) mod pin;
+mod qualified;
 mod query;
+mod schema;
 mod secret;
 mod show;
 pub(crate) mod snippet;
@@ -50,6 +53,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::names::{each_name, joined};
 use crate::settings::DIALECT;
 use crate::statement::{ParsedStatement, SecretCommand, Show, Statement};
 use crate::user::UserCommand;
@@ -61,7 +65,7 @@ pub(crate) use table_argument::PARTITION;
 pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;
 pub(crate) use tree::{call, cast, custom_type, named_type};
-pub(crate) use types::{FlinkTypePlanner, type_from_text};
+pub(crate) use types::{FlinkTypePlanner, INTERVAL, type_from_text};
 pub(crate) use write::write_verb;
 
 /// Parses a script.
@@ -172,11 +176,21 @@ fn parse_tokens(
             .map_err(|error| parser.at_what_was_found(error).or_at(place));
         (parsed, parser.parser.into_tokens())
     };
-    let (parsed, tokens) = parse(tokens::without_redundant(tokens)?);
-    let mut statement = parsed.or_else(|error| {
-        let retried = tokens::with_parenthesized_values(&tokens).and_then(|it| parse(it).0.ok());
-        retried.ok_or_else(|| tokens::name_unsupported(&tokens, error))
-    })?;
+    let parse = |tokens| {
+        let (parsed, tokens) = parse(tokens);
+        let statement = parsed.or_else(|error| {
+            let retried =
+                tokens::with_parenthesized_values(&tokens).and_then(|it| parse(it).0.ok());
+            retried.ok_or_else(|| tokens::name_unsupported(&tokens, error))
+        });
+        statement.map(|statement| (statement, tokens))
+    };
+    let inner_names = qualified::inner_names(&tokens);
+    let (mut statement, mut tokens) = parse(tokens::without_redundant(tokens)?)?;
+    if let Some(shorter) = qualified::join_names(&mut statement, &tokens, &inner_names)? {
+        (statement, tokens) = parse(shorter)?;
+        each_name(&mut statement, &mut |_, _| ());
+    }
     hint::attach(&mut statement, hints, &tokens)?;
     Ok(ParsedStatement { statement, span })
 }
@@ -200,13 +214,19 @@ fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
     if let [span] = spans.as_slice() { Some(*span) } else { None }
 }
 
+fn in_other_database(parts: &[Ident]) -> SqlError {
+    let span = Span::union_iter(parts.iter().map(|part| part.span));
+    let message = "names in another catalog or database are not supported";
+    SqlError::at(SqlErrorCode::Unsupported, span, message)
+        .with_help("a name of three parts begins with rainstorm or default_catalog")
+}
+
 /// Statements whose first word is known but that are not supported.
-const UNSUPPORTED: &[&str] =
-    &["ALTER", "ANALYZE", "CALL", "GRANT", "LOAD", "MERGE", "REVOKE", "UNLOAD"];
+const UNSUPPORTED: &[&str] = &["ALTER", "ANALYZE", "CALL", "LOAD", "MERGE", "UNLOAD"];
 
 /// Statements' first words, for suggestions.
-const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH INSERT \
-    RESET SELECT SET SHOW STOP SUBSCRIBE TRUNCATE UPDATE VALUES WITH";
+const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH GRANT INSERT \
+    RESET REVOKE SELECT SET SHOW STOP SUBSCRIBE TRUNCATE UPDATE VALUES WITH";
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
 struct StatementParser<'a> {
@@ -240,13 +260,7 @@ impl StatementParser<'_> {
                 self.parse_create_index()
             }
             "CREATE" => self.parse_create(),
-            "DROP" if self.accept("INDEX") => self.parse_drop_index(),
-            "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
-            "DROP" if self.accept("USER") => self.parse_drop_user(),
-            "DROP" if self.accept("JOB") => self.parse_drop_job(),
-            "DROP" if self.accept("TOKEN") => self.parse_drop_token(),
-            "DROP" if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
-            "DROP" => self.parse_drop(),
+            "DROP" => self.parse_any_drop(),
             "EXECUTE" | "BEGIN" => self.parse_statement_set(&word),
             "EXPLAIN" => self.parse_explain(),
             "DESCRIBE" | "DESC" => self.parse_describe(&word),
@@ -260,6 +274,10 @@ impl StatementParser<'_> {
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
+            "ALTER" if self.accept("VIEW") => self.parse_alter_view(),
+            "ALTER" if self.accept_schema() => self.parse_alter_schema(),
+            "ALTER" if self.accept("DEFAULT") => self.parse_default_privileges(),
+            "GRANT" | "REVOKE" => self.parse_grant(word == "GRANT"),
             "ALTER" if self.accept("USER") => self.parse_alter_user(),
             "ALTER" if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
             "REFRESH" => self.parse_refresh(),
@@ -288,8 +306,12 @@ impl StatementParser<'_> {
         if self.at_end() {
             return Ok(Statement::Show(Show::Settings));
         }
-        let start = self.parser.get_current_index() + 1;
-        let mut index = start;
+        if tokens::is_word(self.parser.peek_nth_token_ref(1), "TO") {
+            let key = self.parse_key(self.parser.peek_nth_token_ref(1).span.start)?;
+            self.parser.next_token();
+            return Ok(Statement::Set { key, value: self.parse_text(self.end)?.value });
+        }
+        let mut index = self.parser.get_current_index() + 1;
         while !matches!(self.parser.token_at(index).token, Token::Eq | Token::EOF) {
             index += 1;
         }
@@ -329,20 +351,26 @@ impl StatementParser<'_> {
         }
     }
 
-    /// Parses the name of a table, view or function.
+    /// Parses `[[database.]schema.]name`.
     fn parse_name(&mut self) -> Result<Ident, SqlError> {
-        let name = self.parser.parse_identifier()?;
-        if self.parser.peek_token_ref().token == Token::Period {
-            self.parser.next_token();
-            let last = self.parser.parse_identifier()?;
-            return Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                name.span.union(&last.span),
-                "names in another catalog or database are not supported",
-            )
-            .with_help("all definitions are in default_catalog.default_database"));
+        let parts = self.parse_parts()?;
+        joined(&parts).ok_or_else(|| in_other_database(&parts))
+    }
+
+    /// Parses `[database.]schema`.
+    fn parse_schema_name(&mut self) -> Result<Ident, SqlError> {
+        let mut parts = self.parse_parts()?;
+        joined(&[&parts[..], &[Ident::new("")]].concat())
+            .ok_or_else(|| in_other_database(&parts))?;
+        Ok(parts.swap_remove(parts.len() - 1))
+    }
+
+    fn parse_parts(&mut self) -> Result<Vec<Ident>, SqlError> {
+        let mut parts = vec![self.parser.parse_identifier()?];
+        while self.parser.consume_token(&Token::Period) {
+            parts.push(self.parser.parse_identifier()?);
         }
-        Ok(name)
+        Ok(parts)
     }
 
     /// Consumes the next token if it is this word, ignoring case.

@@ -27,8 +27,9 @@ impl StatementParser<'_> {
             self.expect("INTO")?;
         }
         self.accept("TABLE");
-        let table = self.parse_name()?;
-        let alias = self.accept("AS").then(|| self.parser.parse_identifier()).transpose()?;
+        let (table, implied) = self.parse_written_table()?;
+        let alias =
+            self.accept("AS").then(|| self.parser.parse_identifier()).transpose()?.or(implied);
         let partition = if self.accept("PARTITION") { self.parse_partition()? } else { Vec::new() };
         let columns = if self.columns_follow() {
             self.parser.next_token();
@@ -108,22 +109,6 @@ impl StatementParser<'_> {
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
         }
         Ok(Statement::Insert(inserts))
-    }
-
-    /// Parses a name that may be the schema-qualified name of a system table.
-    pub(super) fn parse_dotted_name(&mut self) -> Result<Ident, SqlError> {
-        let [_, second] = self.parser.peek_tokens();
-        let is_schema = self.next_is("rainstorm") || self.next_is("information_schema");
-        if !is_schema || second != Token::Period {
-            return self.parse_name();
-        }
-        let schema = self.parser.parse_identifier()?;
-        self.parser.next_token();
-        let name = self.parse_name()?;
-        Ok(Ident::with_span(
-            schema.span.union(&name.span),
-            format!("{}.{}", schema.value, name.value),
-        ))
     }
 
     pub(super) fn parse_job_name(&mut self) -> Result<String, SqlError> {

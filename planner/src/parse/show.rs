@@ -5,12 +5,15 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::{SqlError, unsupported};
-use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show, Statement};
+use crate::statement::{CatalogCommand, DEFAULT_CATALOG, NameFilter, Show, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {
         if self.accept("MATERIALIZED") {
             return self.parse_show_materialized();
+        }
+        if let Some(listing) = self.parse_catalog_listing()? {
+            return Ok(listing);
         }
         if self.accept("CREATE") {
             self.accept("MATERIALIZED");
@@ -30,7 +33,7 @@ impl StatementParser<'_> {
             if !self.accept("IN") {
                 self.expect("FROM")?;
             }
-            let describe = Statement::Describe(self.parse_dotted_name()?);
+            let describe = Statement::Describe(self.parse_name()?);
             return self.parse_name_filter(describe);
         }
         let show = self.parse_listed()?;
@@ -40,10 +43,11 @@ impl StatementParser<'_> {
         if !matches!(show, Show::Catalogs | Show::Settings)
             && (self.accept("FROM") || self.accept("IN"))
         {
-            match show {
-                Show::Databases => self.expect_name("catalog", DEFAULT_CATALOG)?,
-                _ => self.parse_database()?,
+            if show != Show::Databases {
+                let schema = self.parse_schema_name()?;
+                return self.parse_name_filter(CatalogCommand::ShowIn(show, schema).into());
             }
+            self.expect_name("catalog", DEFAULT_CATALOG)?;
         }
         self.parse_name_filter(Statement::Show(show))
     }
@@ -58,7 +62,7 @@ impl StatementParser<'_> {
             let message = format!("{word} {how} is not supported");
             return Err(unsupported(span, message));
         }
-        Ok(Statement::Describe(self.parse_dotted_name()?))
+        Ok(Statement::Describe(self.parse_name()?))
     }
 
     fn parse_listed(&mut self) -> Result<Show, SqlError> {
@@ -104,20 +108,9 @@ impl StatementParser<'_> {
     /// Parses what follows the word USE.
     pub(super) fn parse_use(&mut self) -> Result<Statement, SqlError> {
         if self.accept("CATALOG") {
-            self.expect_name("catalog", DEFAULT_CATALOG)?;
-        } else {
-            self.parse_database()?;
+            return self.expect_name("catalog", DEFAULT_CATALOG).map(|()| Statement::Use);
         }
-        Ok(Statement::Use)
-    }
-
-    /// Parses `[catalog.]database`.
-    fn parse_database(&mut self) -> Result<(), SqlError> {
-        if self.parser.peek_nth_token_ref(1).token == Token::Period {
-            self.expect_name("catalog", DEFAULT_CATALOG)?;
-            self.parser.next_token();
-        }
-        self.expect_name("database", DEFAULT_DATABASE)
+        Ok(CatalogCommand::Use(self.parse_schema_name()?).into())
     }
 
     fn expect_name(&mut self, kind: &str, only: &str) -> Result<(), SqlError> {

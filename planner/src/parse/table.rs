@@ -8,7 +8,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token, Word};
 
 use super::tokens::is_word;
-use super::types::{parse_declared, parse_nullable};
+use super::types::{parse_column_type, parse_nullable};
 use super::{RainstormDialect, StatementParser};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
@@ -198,7 +198,7 @@ impl StatementParser<'_> {
             ));
             (data_type.clone(), type_sql(&data_type))
         } else {
-            parse_declared(&mut self.parser)?
+            parse_column_type(&mut self.parser)?
         };
         nullable &= parse_nullable(&mut self.parser);
         let metadata = self.parse_metadata()?;

@@ -180,12 +180,6 @@ fn each_statement_that_does_not_parse_is_one_error() {
 fn what_is_not_supported_is_named() {
     check_error("MERGE INTO t USING s ON TRUE", &["unsupported 1:1: MERGE is not supported"]);
     check_error(
-        "CREATE DATABASE d",
-        &[
-            "unsupported 1:1: CREATE DATABASE is not supported (all definitions are in default_catalog.default_database)",
-        ],
-    );
-    check_error(
         "CREATE TABLE t (LIKE s)",
         &[
             "unsupported 1:17: LIKE between the parentheses of CREATE TABLE is not supported (write LIKE s after them)",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, FieldRef, Fields, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit};
 use datafusion::logical_expr::planner::TypePlanner;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{instant_type, is_instant, without_instants};
@@ -47,6 +47,9 @@ const TYPE_NAMES: &[&str] = &[
 
 /// PostgreSQL's types whose values are strings. Only a declaration tells them from STRING.
 const STORED_AS_STRINGS: [&str; 3] = ["UUID", "JSON", "JSONB"];
+
+/// The type of an INTERVAL column. No other type can contain it.
+pub(crate) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 /// Flink types that are not supported for columns.
 const UNSUPPORTED_TYPES: &[&str] =
@@ -109,6 +112,18 @@ pub(crate) fn type_from_text(text: &str) -> Option<DataType> {
     let mut parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
     let data_type = parse_type(&mut parser).ok()?;
     (parser.peek_token_ref().token == Token::EOF).then_some(data_type)
+}
+
+/// Like [`parse_declared`], but also accepts INTERVAL without units or a precision.
+pub(super) fn parse_column_type(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
+    let next = parser.peek_nth_token_ref(1);
+    let words = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND", "ARRAY", "MULTISET"];
+    let continues = matches!(next.token, Token::LParen | Token::LBracket)
+        || words.iter().any(|word| is_word(next, word));
+    if !continues && parser.parse_keyword(Keyword::INTERVAL) {
+        return Ok((INTERVAL, type_sql(&INTERVAL)));
+    }
+    parse_declared(parser)
 }
 
 /// Parses a type. Also returns its declared form, which keeps what [`type_sql`] loses: the length

@@ -19,8 +19,8 @@ use crate::user::{Password, Role, UserCommand};
 const NAME_LENGTH_MAX: usize = 63;
 const LIFETIMES: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24 * 36_500);
-const CREATE: &str = "expected CREATE USER name PASSWORD '…' [ROLE reader | writer | admin]";
-const ALTER: &str = "expected ALTER USER name [PASSWORD '…'] [ROLE reader | writer | admin]";
+const CREATE: &str = "expected CREATE USER name PASSWORD '…' [ROLE none | reader | writer | admin]";
+const ALTER: &str = "expected ALTER USER name [PASSWORD '…'] [ROLE none | reader | writer | admin]";
 
 impl StatementParser<'_> {
     /// Parses what follows `CREATE USER`.
@@ -132,7 +132,7 @@ impl StatementParser<'_> {
         Ok((password, role))
     }
 
-    fn parse_plain_name(&mut self, of: &str) -> Result<String, SqlError> {
+    pub(super) fn parse_plain_name(&mut self, of: &str) -> Result<String, SqlError> {
         let token = self.parser.next_token();
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.@".contains(c);
         match token.token {

@@ -5,8 +5,9 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::StatementParser;
+use super::{StatementParser, in_other_database};
 use crate::error::{SqlError, SqlErrorCode};
+use crate::names::{each_table, joined};
 use crate::statement::{OnConflict, Statement, TableCommand, Verb, Write};
 
 /// Returns INSERT, UPDATE or DELETE if the tokens are such a statement, possibly after WITH.
@@ -42,7 +43,10 @@ impl StatementParser<'_> {
 
     /// Parses a query. With FOR UPDATE, it locks rows as a statement that changes them does.
     pub(super) fn parse_select(&mut self) -> Result<Statement, SqlError> {
-        let query = self.parser.parse_query()?;
+        let mut query = self.parser.parse_query()?;
+        if !query.locks.is_empty() {
+            each_table(&mut *query, &mut |_, _| ());
+        }
         Ok(match self.is_postgres.then(|| Write::locking(&query)).flatten() {
             Some(write) => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
             None => Statement::Query(query),
@@ -93,6 +97,14 @@ impl StatementParser<'_> {
         self.parse_selection("USING", write)
     }
 
+    /// Parses the table of a write. If it has a schema, its last part is returned as its alias.
+    pub(super) fn parse_written_table(&mut self) -> Result<(Ident, Option<Ident>), SqlError> {
+        let mut parts = self.parse_parts()?;
+        let table = joined(&parts).ok_or_else(|| in_other_database(&parts))?;
+        let alias = parts.pop().filter(|last| last.value != table.value);
+        Ok((table, alias))
+    }
+
     /// Parses `[ONLY] table [[AS] alias]`.
     fn parse_target(&mut self, verb: Verb) -> Result<Write, SqlError> {
         // No table inherits from another, so ONLY changes nothing.
@@ -103,7 +115,8 @@ impl StatementParser<'_> {
         if is_name(&second) {
             self.accept("ONLY");
         }
-        let mut write = Write::new(verb, self.parse_dotted_name()?);
+        let (table, alias) = self.parse_written_table()?;
+        let mut write = Write { alias, ..Write::new(verb, table) };
         let is_clause = self.next_is("ORDER") || self.next_is("LIMIT");
         if self.accept("AS") || (is_name(&self.parser.peek_token_ref().token) && !is_clause) {
             write.alias = Some(self.parser.parse_identifier()?);

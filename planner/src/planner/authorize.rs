@@ -1,44 +1,75 @@
-//! Plans a statement with the rights of its user.
+//! Plans a statement with the search path and the rights of its user.
+
+use std::collections::BTreeMap;
 
 use super::ScriptPlanner;
 use super::writes::is_write;
-use crate::access::{Rights, record_owners};
+use crate::access::{self, Holder, Rights, record_owners};
 use crate::error::SqlErrors;
+use crate::names::SearchPath;
+use crate::session::Session;
 use crate::statement::{ParsedStatement, Statement};
-use crate::user::User;
+use crate::user::{Role, SUBMITTER, User};
 
 impl ScriptPlanner<'_> {
-    /// Refuses a statement that the user may not run.
+    /// Takes the user from the variables of the script.
+    pub(super) fn set_user(&mut self, variables: &BTreeMap<String, String>) {
+        self.user = User::of(variables);
+        let name = self.user.as_ref().map(|user| user.name().to_owned());
+        self.user_schema = name.or_else(|| variables.get(SUBMITTER).cloned());
+    }
+
+    pub(super) fn search_path(&self) -> SearchPath<'_> {
+        SearchPath::of(&self.session, self.user_schema.as_deref())
+    }
+
+    /// Returns the user with its privileges, or `None` if nothing is restricted.
+    pub(super) fn holder(&self) -> Option<Holder> {
+        let user = self.user.as_ref().filter(|user| user.role != Role::Admin)?;
+        Some(Holder::new(&user.identity, user.role, &self.session.catalog, &self.accounts))
+    }
+
+    fn rights<'r>(
+        &'r self,
+        holder: Option<&'r Holder>,
+        session: &'r Session,
+    ) -> Option<Rights<'r>> {
+        let (needs, functions) = (&self.planner.needs, &*self.planner.functions);
+        Some(Rights { user: self.user.as_ref()?, holder: holder?, needs, session, functions })
+    }
+
+    /// Refuses a statement that the user may not run. Until the result is dropped, what is planned can
+    /// read only what the user may.
     pub(super) fn authorize(
         &self,
-        user: Option<&User>,
+        holder: Option<&Holder>,
         statement: &Statement,
-    ) -> Result<(), SqlErrors> {
-        let rights = Rights::of(user, &self.session, &self.planner.functions);
-        Ok(rights.map_or(Ok(()), |rights| rights.check(statement))?)
+    ) -> Result<impl Sized + use<>, SqlErrors> {
+        self.rights(holder, &self.session).map_or(Ok(()), |rights| rights.check(statement))?;
+        Ok(access::as_user(holder, &self.session.catalog, &self.planner.needs))
     }
 
     /// Plans a statement if the user may run it, and records the owners of what it defines.
-    pub(super) fn statement_of(
+    pub(super) fn authorized_statement(
         &mut self,
-        user: Option<&User>,
         parsed: &ParsedStatement,
     ) -> Result<(), SqlErrors> {
-        self.authorize(user, &parsed.statement)?;
-        let has_owners =
-            user.and_then(User::as_owner).is_some() || self.session.catalog.has_owners();
+        let (statement, holder) = (&parsed.statement, self.holder());
+        let _reading = self.authorize(holder.as_ref(), statement)?;
+        let _blind = access::reads_no_rows(statement).then(access::unrestricted);
         // The first UPDATE of a table may redefine the views of others, who keep them.
-        let defines = !matches!(parsed.statement, Statement::Query(_) | Statement::Insert(_))
-            && !is_write(&parsed.statement);
-        if !has_owners || !defines {
+        if matches!(statement, Statement::Query(_) | Statement::Insert(_))
+            || is_write(statement)
+            || access::reads_no_rows(statement)
+        {
             return self.statement(parsed);
         }
         let before = self.session.clone();
         self.statement(parsed)?;
-        if let Some(rights) = Rights::of(user, &before, &self.planner.functions) {
-            rights.check_changes(&self.session)?;
+        if let Some(rights) = self.rights(holder.as_ref(), &before) {
+            rights.check_changes(statement, &self.session)?;
         }
-        record_owners(&before.catalog, &mut self.session.catalog, user, &parsed.statement);
+        record_owners(&before.catalog, &mut self.session.catalog, self.user.as_ref(), statement);
         Ok(())
     }
 }

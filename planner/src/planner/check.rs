@@ -9,6 +9,7 @@ use super::{Planner, ScriptPlanner, advice};
 use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
+use crate::names::Qualified;
 use crate::parse::{self, ParseAttempt, Template};
 use crate::passwords::Passwords;
 use crate::query;
@@ -71,7 +72,11 @@ impl Checker<'_> {
             let checked = match &attempt.parsed {
                 Ok(parsed) => {
                     self.advise(parsed, &attempt.tokens);
-                    self.statement(parsed)
+                    let qualified = Qualified::among(&attempt.tokens);
+                    self.planner
+                        .search_path()
+                        .apply(parsed, &qualified)
+                        .and_then(|it| self.statement(&it))
                 }
                 Err(error) => Err(error.clone().into()),
             };

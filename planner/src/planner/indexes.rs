@@ -8,8 +8,10 @@ use rainstorm_functions::holds_floats;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::catalog::{Catalog, Index, Relation, TableDefinition};
+use crate::access::is_visible;
+use crate::catalog::{Catalog, Index, Namespace, Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
+use crate::parse::INTERVAL;
 use crate::script::Step;
 use crate::statement::IndexCommand;
 use crate::{define, show};
@@ -37,7 +39,11 @@ impl ScriptPlanner<'_> {
         let table = self.indexable(relation)?;
         let columns = indexed_columns(&table, columns)?;
         let mut indexes = table.indexes();
-        let taken: Vec<_> = self.own_indexes().map(|(_, index)| index.name).collect();
+        let schema = self.schema_of(&table);
+        let beside = self.own_indexes().filter(|(other, _)| self.schema_of(other) == schema);
+        let taken: Vec<_> = beside.map(|(_, index)| index.name).collect();
+        let name =
+            name.map(|name| Ident::with_span(name.span, self.session.catalog.split(&name.value).1));
         let is_taken = |name: &str| taken.iter().any(|it| it.eq_ignore_ascii_case(name));
         let name = match name {
             Some(name) if is_taken(&name.value) => {
@@ -53,7 +59,7 @@ impl ScriptPlanner<'_> {
                 if let Some(index) = same {
                     return Ok(format!("index '{}' already exists", index.name));
                 }
-                default_name(&table.name, &columns, is_taken)
+                default_name(self.session.catalog.split(&table.name).1, &columns, is_taken)
             }
         };
         let message = format!("index {name} created");
@@ -85,13 +91,24 @@ impl ScriptPlanner<'_> {
 
     fn drop_index(&mut self, name: &Ident, if_exists: bool) -> Result<String, SqlErrors> {
         let all: Vec<_> = self.own_indexes().collect();
-        let found = all.iter().find(|(_, index)| index.name.eq_ignore_ascii_case(&name.value));
+        let (named, short) = self.session.catalog.split(&name.value);
+        let schemas =
+            if short == name.value { self.search_path().schemas().to_vec() } else { vec![named] };
+        let found = schemas.iter().find_map(|schema| {
+            let is_there =
+                |table: &TableDefinition| table.temporary || self.schema_of(table) == *schema;
+            all.iter()
+                .find(|(table, index)| index.name.eq_ignore_ascii_case(short) && is_there(table))
+        });
         let Some((table, dropped)) = found else {
             if if_exists {
                 return Ok(format!("index {} does not exist", name.value));
             }
             let message = format!("there is no index '{}'", name.value);
-            let known = all.iter().map(|(_, index)| index.name.as_str());
+            let known = all
+                .iter()
+                .filter(|it| is_visible(Namespace::Relation, &it.0.name))
+                .map(|(_, index)| index.name.as_str());
             let error = SqlError::at(SqlErrorCode::UnknownTable, name.span, message);
             return Err(error.with_suggestion(suggest(&name.value, known)).into());
         };
@@ -99,6 +116,10 @@ impl ScriptPlanner<'_> {
         indexes.retain(|index| index != dropped);
         self.replace_indexes(table, &indexes);
         Ok(format!("index {} dropped", name.value))
+    }
+
+    fn schema_of<'t>(&self, table: &'t TableDefinition) -> &'t str {
+        self.session.catalog.split(&table.name).0
     }
 
     /// Returns the indexes that the script can change, temporary ones first.
@@ -118,6 +139,7 @@ impl ScriptPlanner<'_> {
         let all = self.session.layers().flat_map(indexes_of);
         let rows = all
             .filter(|(table, _)| wanted.is_none_or(|name| name == table.name))
+            .filter(|(table, _)| is_visible(Namespace::Relation, &table.name))
             .map(|(table, index)| [index.name, table.name.clone(), index.columns.join(", ")]);
         let mut rows: Vec<_> = rows.collect();
         rows.sort();
@@ -152,7 +174,8 @@ fn indexed_columns(table: &TableDefinition, names: &[Ident]) -> Result<Vec<Strin
         if table.physical_columns().all(|stored| stored.name != column.name) {
             return Err(refused("which is not stored"));
         }
-        if column.data_type.is_nested() || holds_floats(&column.data_type) {
+        let data_type = &column.data_type;
+        if data_type.is_nested() || holds_floats(data_type) || *data_type == INTERVAL {
             return Err(refused(&format!("which has type {}", column.declared)));
         }
         if found.contains(&column.name) {

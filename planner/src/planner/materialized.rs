@@ -219,15 +219,15 @@ impl ScriptPlanner<'_> {
         if let Some(dependent) = dependents.first().filter(|_| !cascades) {
             let (view, dependent) = (&table.name, dependent.name());
             let message = format!("cannot drop '{view}': view '{dependent}' depends on it");
-            let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+            let error = SqlError::at(SqlErrorCode::HasDependents, name.span, message);
             return Err(error.with_help("drop that view first, or add CASCADE").into());
         }
         self.drop_cascading(&Relation::Table(table));
         Ok(())
     }
 
-    /// Drops a view, materialized or not, after the views that use it.
-    fn drop_cascading(&mut self, view: &Relation) {
+    /// Drops a table or view, after the views that use it.
+    pub(super) fn drop_cascading(&mut self, view: &Relation) {
         let name = view.name();
         if self.session.catalog.relation(name) != Some(view) {
             return;

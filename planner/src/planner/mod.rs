@@ -5,10 +5,14 @@ mod authorize;
 mod check;
 mod directories;
 mod explain;
+mod grants;
 mod indexes;
+mod jobs;
+mod listings;
 mod materialized;
 mod mutable;
 mod parameters;
+mod schemas;
 mod tables;
 mod transactions;
 mod writes;
@@ -23,10 +27,12 @@ use rainstorm_functions::{Registry, registry};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
+use crate::access::{Accounts, Needs};
 use crate::bind::RowOrder;
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::names::Qualified;
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
 use crate::query::{self, BoundInsert};
@@ -34,10 +40,10 @@ use crate::resolve::resolve_result;
 use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
-use crate::show;
 use crate::statement::{
-    DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
+    DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
 };
+use crate::stored::StoredCatalog;
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
 use crate::{stored, transaction};
@@ -50,13 +56,24 @@ const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub struct Planner {
     functions: Arc<Registry>,
+    accounts: Accounts,
+    needs: Needs,
 }
 
 impl Planner {
     /// Creates a planner whose current-time functions read `clock`.
     #[must_use]
     pub fn new(clock: &ClockRef) -> Self {
-        Self { functions: Arc::new(registry(clock)) }
+        let (accounts, needs) = Default::default();
+        Self { functions: Arc::new(registry(clock)), accounts, needs }
+    }
+
+    /// Returns a planner for one script, which knows the users and adds to `needs` the privileges that
+    /// the script relies on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_accounts(&self, accounts: &Accounts, needs: &Needs) -> Self {
+        Self { accounts: accounts.clone(), needs: needs.clone(), ..self.clone() }
     }
 
     /// Returns the registry of built-in functions, which plans refer to by name.
@@ -100,13 +117,14 @@ impl Planner {
         let template = Template::new(&script.text, &script.variables)?;
         let plan = || {
             let is_postgres = session.settings.is_postgres();
-            let statements =
-                parse::parse_annotated(template.text(), is_postgres, parse::has_bare_decimal)?;
+            let annotate =
+                |tokens: &[_]| (parse::has_bare_decimal(tokens), Qualified::among(tokens));
+            let statements = parse::parse_annotated(template.text(), is_postgres, annotate)?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
-            let user = User::of(&script.variables);
-            for (statement, has_bare_decimal) in &statements {
+            run.set_user(&script.variables);
+            for (statement, (has_bare_decimal, qualified)) in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
                 begin(run.timeout_of(&statement.statement));
@@ -114,7 +132,8 @@ impl Planner {
                 {
                     run.push(Step::Warning { message });
                 }
-                run.statement_of(user.as_ref(), statement)
+                (run.search_path().apply(statement, qualified))
+                    .and_then(|it| run.authorized_statement(&it))
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }
             run.finish()
@@ -141,6 +160,19 @@ impl Planner {
         stored::catalog(&self.functions, script)
     }
 
+    /// Loads a catalog from its head and from the texts of [its pages](StoredCatalog::pages_of).
+    ///
+    /// # Errors
+    /// As [`catalog`](Self::catalog).
+    #[doc(hidden)]
+    pub fn stored_catalog(
+        &self,
+        head: &str,
+        pages: &[String],
+    ) -> Result<(Catalog, StoredCatalog), SqlErrors> {
+        StoredCatalog::load(&self.functions, head, pages)
+    }
+
     /// Restores the temporary objects of a session from their [`Catalog::to_script`]. Also returns an
     /// error message for each object that cannot be restored.
     ///
@@ -164,6 +196,12 @@ struct ScriptPlanner<'a> {
     base_directory: &'a str,
     /// The value of [`RUN_ID`].
     run_id: Option<&'a str>,
+    /// `None` for a script with the rights of the cluster key.
+    user: Option<User>,
+    /// What `$user` means in the search path.
+    user_schema: Option<String>,
+    /// The users, as the earlier statements leave them.
+    accounts: Accounts,
     session: Session,
     steps: Vec<TimedStep>,
     /// INSERTs that will be one job.
@@ -186,6 +224,9 @@ impl<'a> ScriptPlanner<'a> {
             planner,
             base_directory,
             run_id: None,
+            user: None,
+            user_schema: None,
+            accounts: planner.accounts.clone(),
             rebuilds: Vec::new(),
             is_named: false,
             needs_jobs: false,
@@ -215,7 +256,7 @@ impl<'a> ScriptPlanner<'a> {
         self.check_allowed(&parsed.statement, parsed.span)?;
         let replaced = self.replaced_directory(&parsed.statement);
         let checks_itself = match &parsed.statement {
-            Statement::Query(_) | Statement::Materialized(_) => true,
+            Statement::Query(_) | Statement::Materialized(_) | Statement::Catalog(_) => true,
             Statement::Table(command) => {
                 matches!(**command, TableCommand::Purge { .. } | TableCommand::Write(_))
             }
@@ -265,20 +306,10 @@ impl<'a> ScriptPlanner<'a> {
                 self.push(Step::Secret(command.clone()));
                 Ok(())
             }
-            Statement::User(command) => {
-                self.after_inserts(Step::User(command.clone()), parsed.span)
-            }
-            Statement::Show(what) => {
-                let rows = show::show(&self.session, &self.planner.functions, *what);
-                self.push(Step::Rows(rows));
-                Ok(())
-            }
-            Statement::ShowCreate(name) => {
-                let sql = self.relation(name)?.to_sql_in(self.session.settings.semantics());
-                let sql = Passwords::find(&sql).masked();
-                self.push(Step::Rows(show::text_rows(["sql"], [[sql]])));
-                Ok(())
-            }
+            Statement::User(command) => self.user_command(command, parsed.span),
+            Statement::Catalog(command) => self.catalog_command(command, parsed.span),
+            Statement::Show(what) => self.show(*what, None),
+            Statement::ShowCreate(name) => self.show_create(name),
             Statement::Describe(name) => self.describe(name),
             Statement::Filtered(listing, filter) => self.filtered(listing, filter, parsed.span),
             Statement::Use => {
@@ -344,7 +375,10 @@ impl<'a> ScriptPlanner<'a> {
             }
             Statement::CreateView(create) => definer.create_view(session, create)?,
             Statement::CreateFunction(create) => definer.create_function(session, create)?,
-            Statement::Drop(drop) => define::drop(session, drop)?,
+            Statement::Drop(drop) => {
+                definer.check_droppable(session, drop)?;
+                define::drop(session, drop)?
+            }
             _ => return Ok(()),
         };
         self.push(Step::Done { message });
@@ -389,58 +423,6 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    fn insert(&mut self, bound: Vec<BoundInsert>) -> Result<(), SqlErrors> {
-        check_set(&bound)?;
-        let waits =
-            |insert: &BoundInsert| self.pending.iter().any(|before| insert.waits_for(before));
-        // An INSERT with a LIMIT must be able to finish independently of the others.
-        let alone = bound.iter().any(BoundInsert::is_alone);
-        if alone || bound.iter().any(waits) {
-            self.flush()?;
-        }
-        for insert in &bound {
-            if let Some(before) = self.unbounded.iter().find(|before| insert.waits_for(before)) {
-                return Err(never_reached(insert.span(), before.table_name()));
-            }
-        }
-        self.pending.extend(bound);
-        if alone { self.flush() } else { Ok(()) }
-    }
-
-    fn bind(&self, inserts: &[Insert]) -> Result<Vec<BoundInsert>, SqlErrors> {
-        let mut errors = Vec::new();
-        let mut bound = Vec::with_capacity(inserts.len());
-        for insert in inserts {
-            match BoundInsert::bind(self.context(), insert) {
-                Ok(insert) => bound.push(insert),
-                Err(found) => errors.extend(found.0),
-            }
-        }
-        SqlErrors::check(errors).map(|()| bound)
-    }
-
-    /// Plans the pending INSERTs as one job.
-    fn flush(&mut self) -> Result<(), SqlErrors> {
-        if self.pending.is_empty() {
-            return Ok(());
-        }
-        let inserts = std::mem::take(&mut self.pending);
-        let mut job = query::plan_inserts(&self.session.settings, &inserts)?;
-        if !job.bounded {
-            self.unbounded.extend(inserts);
-        } else if self.commits_once(&inserts) {
-            job.graph.settings.checkpoint_interval = None;
-        }
-        self.push(Step::Job(Box::new(job)));
-        Ok(())
-    }
-
-    /// Rejects a statement that waits for all earlier INSERTs if one of them is unbounded.
-    fn check_reached(&self, span: Span) -> Result<(), SqlErrors> {
-        let tables: Vec<&str> = self.unbounded.iter().map(BoundInsert::table_name).collect();
-        if tables.is_empty() { Ok(()) } else { Err(never_reached(span, &tables.join(", "))) }
-    }
-
     fn relation(&self, name: &Ident) -> Result<&Relation, SqlErrors> {
         self.session.relation(&name.value).ok_or_else(|| {
             let message = format!("there is no table or view '{}'", name.value);
@@ -450,29 +432,6 @@ impl<'a> ScriptPlanner<'a> {
             error.with_suggestion(suggestion).with_better_help(unreadable).into()
         })
     }
-}
-
-fn never_reached(span: Span, tables: &str) -> SqlErrors {
-    let message =
-        format!("this statement is never reached: the preceding INSERT INTO {tables} is unbounded");
-    SqlError::at(SqlErrorCode::InvalidStatement, span, message).into()
-}
-
-/// The INSERTs of a statement set start together, so none may wait for another.
-fn check_set(inserts: &[BoundInsert]) -> Result<(), SqlErrors> {
-    let mut errors = Vec::new();
-    for insert in inserts {
-        // A single INSERT may read the table that it writes.
-        let mut others = inserts.iter().filter(|_| inserts.len() > 1);
-        if let Some(table) = others.find_map(|other| insert.reads_of(other)) {
-            let name = &table.name;
-            let message = format!(
-                "this INSERT reads '{name}', which another INSERT of the statement set writes"
-            );
-            errors.push(SqlError::at(SqlErrorCode::InvalidStatement, insert.span(), message));
-        }
-    }
-    SqlErrors::check(errors)
 }
 
 #[cfg(test)]

@@ -12,11 +12,11 @@ use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 use super::{Planner, ScriptPlanner};
 use crate::bind::bind_query;
 use crate::catalog::Column;
+use crate::names::Qualified;
 use crate::resolve::{labelled_field, resolve_with_parameters};
 use crate::script::Script;
 use crate::session::{QueryContext, Session};
 use crate::statement::{Insert, Statement, TableCommand, Write, is_default};
-use crate::user::User;
 use crate::visit::change_expressions;
 use crate::{parse, query};
 
@@ -36,12 +36,15 @@ impl Planner {
     #[doc(hidden)]
     #[must_use]
     pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
-        let run = ScriptPlanner::new(self, session, &script.base_directory);
-        let (user, mut types) = (User::of(&script.variables), Types::new());
-        for parsed in
-            parse::parse_script_in(&script.text, run.context().is_postgres()).unwrap_or_default()
-        {
-            if run.authorize(user.as_ref(), &parsed.statement).is_ok() {
+        let (mut run, mut types) =
+            (ScriptPlanner::new(self, session, &script.base_directory), Types::new());
+        run.set_user(&script.variables);
+        let parsed =
+            parse::parse_annotated(&script.text, run.context().is_postgres(), Qualified::among);
+        for (parsed, qualified) in parsed.unwrap_or_default() {
+            if let Ok(parsed) = run.search_path().apply(&parsed, &qualified)
+                && let Ok(_reading) = run.authorize(run.holder().as_ref(), &parsed.statement)
+            {
                 of_statement(run.context(), &parsed.statement, &mut types);
             }
         }

@@ -78,11 +78,7 @@ impl ScriptPlanner<'_> {
         let table = self.changed_table(&name.name)?;
         let (definer, span) = (self.definer(true), name.name.span);
         let altered = definer.alter_table(&mut self.session, &table, alteration, span)?;
-        let message = match alteration {
-            Alteration::Rename(_) => format!("table {} renamed to {}", table.name, altered.name),
-            _ => format!("table {} altered", table.name),
-        };
-        self.push(Step::Done { message });
+        self.push(Step::Done { message: format!("table {} altered", table.name) });
         let known = define::warnings_of(&table);
         for message in define::warnings_of(&altered).into_iter().filter(|it| !known.contains(it)) {
             self.push(Step::Warning { message });

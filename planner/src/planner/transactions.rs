@@ -10,7 +10,8 @@ use crate::query;
 use crate::script::Step;
 use crate::settings::TimelineUse;
 use crate::statement::{
-    IndexCommand, MaintenanceClause, SecretCommand, Statement, TableCommand, ViewCommand,
+    CatalogCommand, IndexCommand, MaintenanceClause, SecretCommand, Statement, TableCommand,
+    ViewCommand,
 };
 use crate::transaction::{Modes, TransactionCommand, TransactionStep};
 use crate::user::UserCommand;
@@ -44,6 +45,12 @@ impl<'a> Effect<'a> {
                 | ViewCommand::Subscribe(_)
                 | ViewCommand::Flush
                 | ViewCommand::Index(IndexCommand::Show(_)) => Self::None,
+                _ => Self::Definitions,
+            },
+            Statement::Catalog(command) => match **command {
+                CatalogCommand::Use(_) | CatalogCommand::ShowIn(..) | CatalogCommand::Show(_) => {
+                    Self::None
+                }
                 _ => Self::Definitions,
             },
             Statement::Secret(SecretCommand::Show) | Statement::User(UserCommand::Show) => {

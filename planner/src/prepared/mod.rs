@@ -19,6 +19,9 @@ pub mod lookup;
 mod text;
 mod value;
 
+#[doc(hidden)]
+pub use rainstorm_functions::postgres::parse_interval;
+
 pub use self::escape::unescape;
 pub use self::text::{BoundText, StatementText, character_at, literal_variables};
 pub use self::value::{Value, ValueType, parse_boolean};

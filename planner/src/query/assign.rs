@@ -25,6 +25,7 @@ use crate::coerce::time_zones::{cast_in_zone, converts_instants};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
+use crate::parse::INTERVAL;
 use crate::resolve::{default_of, resolve_expression, written_columns};
 use crate::session::QueryContext;
 use crate::statement::Insert;
@@ -428,6 +429,7 @@ fn loses_nothing(from: &DataType, to: &DataType) -> bool {
         (Timestamp(..) | Date32, Timestamp(..)) => true,
         // All of these are TIME, whatever their unit.
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
+        (DataType::Interval(_) | DataType::Duration(_), &INTERVAL) => true,
         (DataType::Struct(from), DataType::Struct(to)) => {
             from.len() == to.len()
                 && from.iter().zip(to).all(|(from, to)| fits(from.data_type(), to.data_type()))

@@ -9,7 +9,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_functions::Registry;
 use serde_json::{Map, Value, json};
-use sqlparser::ast::Query;
+use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::arrival::depends_on_arrival;
@@ -17,18 +17,18 @@ use super::recent::with_present_bounds;
 use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{RowOrder, Scans, bind_scanning};
-use crate::catalog::{CatalogTable, Relation, RelationKind, TableDefinition, system_tables};
-use crate::dependencies::relations_used;
+use crate::catalog::{
+    CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
+    TableDefinition, system_tables,
+};
+use crate::names::{SearchPath, qualified_text};
 use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
+use crate::user::name_of;
 use crate::visit::Rewrite as _;
 use crate::walk::any_node;
-
-/// There is one catalog, with one schema for all user-defined objects.
-const CATALOG: &str = "rainstorm";
-const SCHEMA: &str = "public";
 
 /// Binds the query of a job that takes checkpoints, and fills in the system tables. With `follows`,
 /// the logs are unbounded.
@@ -107,20 +107,23 @@ fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
             functions(session, context.functions).into_iter().map(|it| json!(it)).collect()
         }
         "rainstorm.relations" => relations.map(|it| described(context, it)).collect(),
-        "information_schema.schemata" => {
-            [SCHEMA, "rainstorm", "information_schema"].map(|it| json!([CATALOG, it])).into()
-        }
+        "information_schema.schemata" => session
+            .schema_names()
+            .into_iter()
+            .chain(SYSTEM_SCHEMAS)
+            .map(|it| json!([DATABASE, it]))
+            .collect(),
         "information_schema.tables" => {
             let row =
-                |(schema, name, relation)| json!([CATALOG, schema, name, kind(schema, relation)]);
+                |(schema, name, relation)| json!([DATABASE, schema, name, kind(schema, relation)]);
             relations.map(row).collect()
         }
         "information_schema.views" => {
-            let row = |(schema, name, _)| {
-                let definition = Passwords::find(&session.view(name)?.query_sql).masked();
-                Some(json!([CATALOG, schema, name, definition]))
+            let row = |(schema, name, relation): Named<'_>| {
+                matches!(relation, Relation::View(_))
+                    .then(|| json!([DATABASE, schema, name, query_of(session, relation)]))
             };
-            relations.filter(|(schema, ..)| *schema == SCHEMA).filter_map(row).collect()
+            relations.filter_map(row).collect()
         }
         "information_schema.columns" => relations.flat_map(|it| columns(context, it)).collect(),
         _ => return None,
@@ -135,12 +138,33 @@ fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
     let system = system_tables().ordered_relations().filter_map(|(_, relation)| {
         relation.name().split_once('.').map(|(schema, name)| (schema, name, relation))
     });
-    own.map(|relation| (SCHEMA, relation.name(), relation)).chain(system)
+    let own = own.map(|relation| {
+        let (schema, name) = session.catalog.split(relation.name());
+        (schema, name, relation)
+    });
+    own.chain(system)
+}
+
+/// Returns the query of a view. Unless the search path is `public`, all its tables have their schemas.
+fn query_of(session: &Session, relation: &Relation) -> Option<String> {
+    let (mut sql, is_postgres) = match relation.kind() {
+        RelationKind::Table(_) => return None,
+        RelationKind::View(view) => (view.query_sql.clone(), view.is_postgres()),
+        RelationKind::MaterializedView(view) => (view.query.clone(), view.is_postgres()),
+    };
+    if !SearchPath::of(session, None).is_public() {
+        let is_shared = |name: &str| session.relation(name).is_some_and(|it| !it.is_temporary());
+        let schema_of = |name: &Ident, _| {
+            (is_shared(&name.value) && !name.value.contains('.')).then(|| PUBLIC.to_owned())
+        };
+        sql = qualified_text(&sql, is_postgres, schema_of).unwrap_or(sql);
+    }
+    Some(Passwords::find(&sql).masked())
 }
 
 fn kind(schema: &str, relation: &Relation) -> &'static str {
     match relation.kind() {
-        _ if schema != SCHEMA => "SYSTEM VIEW",
+        _ if SYSTEM_SCHEMAS.contains(&schema) => "SYSTEM VIEW",
         RelationKind::Table(table) if table.temporary => "LOCAL TEMPORARY",
         RelationKind::Table(_) => "BASE TABLE",
         RelationKind::MaterializedView(_) => "MATERIALIZED VIEW",
@@ -155,31 +179,57 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             (field.name(), field.data_type().to_string(), field.is_nullable());
         json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
     };
-    let uses = context.session.layers().flat_map(|layer| relations_used(layer, relation));
-    let uses: BTreeSet<_> = uses.collect();
+    let (session, full) = (context.session, relation.name());
+    let own = session.layers().find(|layer| layer.exact_relation(full).is_some());
+    let mentions = own.into_iter().flat_map(|layer| layer.mentions(Namespace::Relation, full));
+    let mentions = mentions.filter(|it| it.namespace == Namespace::Relation);
+    let uses: BTreeSet<_> =
+        mentions.flat_map(|it| session.layers().filter_map(|layer| it.find(layer))).collect();
+    let owner = own.and_then(|layer| layer.owner(Namespace::Relation, full)).map(name_of);
+    let (query, temporary) = (query_of(session, relation), relation.is_temporary());
     match relation {
         Relation::Table(table) => {
             let table = table.seen_with(context.semantics());
-            let query = table.materialized_query().map(|it| Passwords::find(it).masked());
-            let kind = if schema == SCHEMA { relation.kind().name() } else { "system view" };
-            let defaults = table.defaults();
+            let kind = if SYSTEM_SCHEMAS.contains(&schema) {
+                "system view"
+            } else {
+                relation.kind().name()
+            };
+            let (defaults, identities) = (table.defaults(), table.identities());
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
+            let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
+            let identities: Vec<_> = identities.collect();
             let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
-            let (temporary, comment) = (table.temporary, &table.comment);
+            let checks =
+                table.checks().into_iter().map(|it| json!({ "name": it.0, "definition": it.1 }));
+            let (checks, indexes) = (checks.collect::<Vec<_>>(), table.indexes());
             json!([
-                schema, name, kind, temporary, comment, query, key, columns, connector, uses,
-                defaults, types
+                schema,
+                name,
+                kind,
+                temporary,
+                table.comment,
+                query,
+                key,
+                columns,
+                connector,
+                uses,
+                defaults,
+                types,
+                owner,
+                identities,
+                checks,
+                indexes
             ])
         }
         Relation::View(view) => {
             let bound = view_schema(context, view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
             let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
-            let query = Passwords::find(&view.query_sql).masked();
-            let (temporary, comment) = (view.temporary, &view.comment);
+            let (comment, none) = (&view.comment, Value::Null);
             json!([
                 schema,
                 name,
@@ -187,12 +237,16 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
                 temporary,
                 comment,
                 query,
-                [],
+                Vec::<Value>::new(),
                 columns,
-                null,
+                none,
                 uses,
-                null,
-                null
+                none,
+                none,
+                owner,
+                none,
+                none,
+                none
             ])
         }
     }
@@ -202,7 +256,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
 fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Vec<Value> {
     let row = |place: usize, column: &str, nullable: bool, data_type: &str| {
         let nullable = if nullable { "YES" } else { "NO" };
-        json!([CATALOG, schema, name, column, place + 1, nullable, data_type])
+        json!([DATABASE, schema, name, column, place + 1, nullable, data_type])
     };
     match relation {
         Relation::Table(table) => {

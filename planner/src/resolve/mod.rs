@@ -19,7 +19,6 @@ mod relation;
 mod scope;
 mod select;
 mod star;
-mod system;
 mod table_function;
 mod unsupported;
 
@@ -48,6 +47,7 @@ use expression::ExpressionVisitor;
 pub(crate) use expression::is_built_in;
 pub(crate) use relation::constraint;
 use scope::{Columns, OutputColumn, RelationScope, Scope};
+pub(crate) use table_function::window_function;
 
 /// Resolves the names of a query.
 ///

@@ -12,12 +12,12 @@ use super::flink_functions::refuse_table_function;
 use super::scope::{Columns, RelationScope, Scope};
 use super::star::{self, StarColumn};
 use super::table_function::window_function;
-use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
+use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::session::QueryContext;
 use crate::table_options::check_hint;
-use crate::{hint, infer};
+use crate::{access, hint, infer};
 
 impl Resolver<'_> {
     /// Resolves a table and its joins, and returns the columns that `*` expands to.
@@ -210,9 +210,8 @@ impl Resolver<'_> {
         (name.0.last().and_then(ObjectNamePart::as_ident).map(|i| i.value.clone()), Columns::open())
     }
 
-    /// Gives a system table or a path its default alias.
-    fn default_alias(&self, name: &mut ObjectName, alias: &mut Option<TableAlias>) {
-        system::name_relation(name, alias);
+    /// Gives a path its default alias.
+    fn default_alias(&self, name: &ObjectName, alias: &mut Option<TableAlias>) {
         if let [ObjectNamePart::Identifier(path)] = name.0.as_slice()
             && infer::is_path(self.context.session, path)
             && self.common(&path.value, None).is_none()
@@ -257,6 +256,10 @@ impl Resolver<'_> {
         }
         let Some(relation) = found else { return self.path(name, hints) };
         relation.name().clone_into(&mut name.value);
+        if let Some(Err(denied)) = (self.view_depth == 0).then(|| access::check_read(relation)) {
+            self.errors.push(denied.or_at(name.span));
+            return Columns::open();
+        }
         match relation {
             Relation::Table(table) => self.table_hints(table, hints),
             Relation::View(view) => self.no_hints(hints, &format!("'{}' is a view", view.name)),

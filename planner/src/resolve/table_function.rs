@@ -6,10 +6,10 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::Resolver;
 use super::expression::WINDOW_FUNCTIONS;
 use super::kind::Kind;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
-use super::{Resolver, system};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint;
 use crate::parse::PARTITION;
@@ -37,7 +37,6 @@ impl Resolver<'_> {
 
     /// Resolves the table argument of a windowing table function.
     fn table_argument(&mut self, table: &mut Expr, hints: &mut [Expr]) -> Columns {
-        system::name_argument(table);
         match table {
             Expr::Identifier(name) => return self.relation(name, hints),
             Expr::Subquery(query) => return self.query(query, None),
@@ -117,7 +116,7 @@ fn partitioned(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])> {
 }
 
 /// Returns the name of a windowing table function.
-pub(super) fn window_function(name: &ObjectName) -> Option<&'static str> {
+pub(crate) fn window_function(name: &ObjectName) -> Option<&'static str> {
     let [ObjectNamePart::Identifier(ident)] = name.0.as_slice() else { return None };
     WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }

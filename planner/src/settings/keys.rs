@@ -65,6 +65,7 @@ pub(super) const CDC_DUPLICATES: &str = "table.exec.source.cdc-events-duplicate"
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(crate) const LATE_ROWS_TABLE: &str = "table.exec.late-rows.table";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
+pub(crate) const SEARCH_PATH: &str = "search_path";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
@@ -293,6 +294,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "",
         kind: Kind::OneOf(&["none", "sse-s3", "sse-kms", "aes256", "aws:kms"]),
         description: "encryption of checkpoints on S3; unset: AWS_SERVER_SIDE_ENCRYPTION",
+    },
+    Key {
+        name: SEARCH_PATH,
+        default: "public",
+        kind: Kind::String,
+        description: "schemas in which names without a schema are looked up; the first gets new objects",
     },
     Key {
         name: MEMORY_BUDGET,

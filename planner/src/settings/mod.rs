@@ -29,7 +29,7 @@ use self::keys::{
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
-pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX};
+pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, SEARCH_PATH};
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse};
 use crate::error::{SqlError, SqlErrorCode, suggest};
@@ -220,6 +220,12 @@ impl Settings {
     /// Returns `table.exec.late-rows.table`.
     pub(crate) fn late_rows_table(&self) -> Option<&str> {
         Some(self.value(LATE_ROWS_TABLE)).filter(|name| !name.is_empty())
+    }
+
+    /// Returns the names in `search_path`.
+    #[doc(hidden)]
+    pub fn search_path(&self) -> impl Iterator<Item = &str> {
+        self.value(SEARCH_PATH).split(',').map(|name| name.trim().trim_matches(['"', '\'', '`']))
     }
 
     /// Returns `statement-timeout`; `None` if there is no timeout.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::keys::{
-    CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, STATEMENT_TIMEOUT,
-    TIME_PREDICATES,
+    CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, SEARCH_PATH,
+    STATEMENT_TIMEOUT, TIME_PREDICATES,
 };
 use super::timeline::READ_KEYS;
 use super::{InvalidSetting, Settings, TimelineUse};
@@ -42,7 +42,7 @@ impl Settings {
             (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
         let follows_slots = self.is_parallelism_implied && self.timeline != TimelineUse::None;
         let is_kept = |key: &str| {
-            !([NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
+            !([NAME, RUNTIME_MODE, SEARCH_PATH, STATEMENT_TIMEOUT].contains(&key)
                 || (follows_slots && key == PARALLELISM)
                 || READ_KEYS.contains(&key)
                 || key.starts_with(SETTING_PREFIX)

@@ -1,13 +1,18 @@
 //! The syntax trees of statements. Queries and expressions inside them are sqlparser's.
 
+mod catalog;
 mod like;
 mod materialized;
 mod write;
 
 use arrow::datatypes::DataType;
+use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::catalog::Granted;
+#[doc(hidden)]
+pub use self::catalog::{CatalogCommand, Destination, Grant, Listing, Object};
 pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
 pub use self::materialized::IndexCommand;
@@ -15,12 +20,14 @@ pub use self::materialized::{ViewAlteration, ViewCommand};
 #[doc(hidden)]
 pub use self::write::Write;
 pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_values};
+use crate::parse::pin::Pin;
+use crate::settings::Settings;
 use crate::transaction::TransactionCommand;
 use crate::user::UserCommand;
 
 /// Flink's name for the only catalog.
 pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
-/// Flink's name for the only database.
+/// Flink's name for the schema `public`.
 pub(crate) const DEFAULT_DATABASE: &str = "default_database";
 
 /// A parsed statement. Its names are spelled as in the script.
@@ -78,7 +85,7 @@ pub enum Statement {
     AnalyzeJob(String),
     /// SHOW … LIKE: the rows of a SHOW or a DESCRIBE whose names match a pattern.
     Filtered(Box<Statement>, NameFilter),
-    /// USE of the only catalog or database.
+    /// USE of the only catalog.
     Use,
     /// CREATE SECRET, DROP SECRET or SHOW SECRETS.
     Secret(SecretCommand),
@@ -91,6 +98,9 @@ pub enum Statement {
     /// A statement that controls transactions.
     #[doc(hidden)]
     Transaction(TransactionCommand),
+    /// A statement about schemas, roles or privileges.
+    #[doc(hidden)]
+    Catalog(Box<CatalogCommand>),
 }
 
 /// A statement that fills, changes, maintains or exports a table.
@@ -165,7 +175,7 @@ pub enum Alteration {
     Set(Vec<TableOption>),
     /// RESET, with the keys of options.
     Reset(Vec<Ident>),
-    /// RENAME TO.
+    /// RENAME TO. The parser no longer produces it.
     Rename(Ident),
 }
 
@@ -253,7 +263,7 @@ pub enum Show {
     UserFunctions,
     /// Catalogs, of which there is one.
     Catalogs,
-    /// Databases, of which there is one.
+    /// Databases, which are Flink's word for schemas.
     Databases,
     /// The catalog in use.
     CurrentCatalog,
@@ -383,6 +393,14 @@ pub struct CreateView {
     pub query_sql: String,
     /// COMMENT.
     pub comment: Option<String>,
+}
+
+impl CreateView {
+    /// Returns whether its query is in PostgreSQL's dialect, in a session with these settings.
+    pub(crate) fn is_postgres(&self, settings: &Settings) -> bool {
+        Pin::of_query(&self.query).unwrap_or_default().within(settings.semantics()).dialect
+            == Dialect::Postgres
+    }
 }
 
 /// CREATE FUNCTION … RETURN.

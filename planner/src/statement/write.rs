@@ -8,6 +8,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::{CreateTable, Insert, TableOption};
+use crate::catalog::short_name;
 
 /// The keys under which constraints are among [`CreateTable::options`], because that struct can get
 /// no new field. The name of a column follows `DEFAULT_OF` and `IDENTITY_OF`.
@@ -198,8 +199,8 @@ impl TableOption {
     pub(crate) fn check_name(&self, table: &str) -> Option<String> {
         let name = self.key.strip_prefix(CHECK)?;
         Some(match name.strip_prefix('.') {
-            Some("") => format!("{table}_check"),
-            Some(column) => format!("{table}_{column}_check"),
+            Some("") => format!("{}_check", short_name(table)),
+            Some(column) => format!("{}_{column}_check", short_name(table)),
             None => name.to_owned(),
         })
     }

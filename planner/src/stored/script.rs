@@ -7,7 +7,7 @@ use rainstorm_functions::Registry;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{HEADER, load};
-use crate::catalog::{Catalog, Relation, Unreadable};
+use crate::catalog::{Access, Catalog, Namespace, Relation, Unreadable};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::pin::{Pin, has_pin};
 use crate::parse::{self, ParseAttempt};
@@ -27,10 +27,21 @@ impl Catalog {
         let mut texts: Vec<(u64, String)> =
             self.ordered_relations().map(|(id, relation)| (id, relation.to_sql())).collect();
         texts.extend(self.ordered_functions().map(|(id, function)| (id, function.to_sql())));
-        texts.extend(self.ordered_unreadable().map(|(id, kept)| (id, kept.sql.clone())));
+        texts.extend(self.ordered_unreadable().iter().map(|(id, kept, _)| (*id, kept.sql.clone())));
         texts.sort_unstable();
         let header = if self.has_pins() { format!("{HEADER}2\n") } else { String::new() };
         texts.into_iter().fold(header, |script, (_, text)| script + &text + END)
+    }
+
+    /// Returns the form in which a job keeps the definitions that it uses. A script has no schemas.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_definitions(&self) -> String {
+        if self.names_in(Namespace::Schema).is_empty() {
+            self.to_script()
+        } else {
+            self.to_document()
+        }
     }
 
     /// Returns whether any definition names a dialect or a time zone.
@@ -57,7 +68,7 @@ pub(super) fn read(functions: &Registry, script: &str) -> Result<Catalog, SqlErr
         let parsed = attempt.parsed.as_ref().map_err(|error| SqlErrors::from(error.clone()));
         let defined = parsed.and_then(|it| load::define(functions, &mut session, &it.statement));
         if let Err(errors) = defined {
-            session.catalog.put_unreadable(unreadable(kind, &attempt, &errors));
+            session.catalog.put_unreadable(unreadable(kind, &attempt, &errors), Access::default());
         }
     }
     Ok(session.catalog)

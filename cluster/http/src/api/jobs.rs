@@ -81,12 +81,21 @@ pub(super) async fn submit(
     api.within(TIMEOUT, submit).await
 }
 
-pub(super) async fn list(State(api): State<Api>) -> Result<Json> {
+pub(super) async fn list(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+) -> Result<Json> {
+    principal.require(Role::Reader)?;
     let jobs = api.jobs(ListJobsRequest::default()).await?;
     Ok(Json(json!({ "jobs": jobs.iter().map(summary).collect::<Vec<_>>() })))
 }
 
-pub(super) async fn describe(State(api): State<Api>, Name(id): Name) -> Result<Json> {
+pub(super) async fn describe(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    Name(id): Name,
+) -> Result<Json> {
+    principal.require(Role::Reader)?;
     let job = api.job(&id).await?;
     let edges = job.edges.iter();
     let edges =

@@ -20,7 +20,9 @@ mod statements;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
@@ -91,6 +93,16 @@ impl Principal {
         let message = format!("permission denied: this needs the role {}", role.name());
         Err(ApiError::new(Code::PermissionDenied, message))
     }
+}
+
+/// Refuses a request of a user without the role reader.
+pub(super) async fn for_readers(
+    Extension(principal): Extension<Principal>,
+    request: Request,
+    next: Next,
+) -> Result<Response> {
+    principal.require(Role::Reader)?;
+    Ok(next.run(request).await)
 }
 
 /// Returns the routes that need a [`Principal`].

@@ -12,8 +12,9 @@ use regex::{Regex, RegexBuilder};
 
 use super::datum::{Base, Datum, Kind, Row, Shape, UNKNOWN};
 use super::error::{bad_data, exceeded, invalid};
-use super::objects::{Objects, SCHEMAS};
-use super::roles::Users;
+use super::objects::Objects;
+use super::privileges::Privileges;
+use super::roles::Roles;
 use super::types;
 
 /// The most steps of a query. A step computes one small value or visits one row.
@@ -30,7 +31,10 @@ const LIMITS: [(&str, &str); 1] = [("max_index_keys", "32")];
 /// What the catalog shows to a session. It lacks the parts that the query does not name.
 pub(super) struct Snapshot {
     pub(super) objects: Objects,
-    pub(super) users: Users,
+    pub(super) roles: Roles,
+    pub(super) privileges: Privileges,
+    /// The number by which a client cancels the session's statements.
+    pub(super) backend: i32,
     /// The session's user.
     pub(super) user: String,
     pub(super) settings: Vec<(&'static str, String)>,
@@ -46,7 +50,9 @@ pub(crate) struct Assignment {
 
 pub(super) struct Context {
     pub(super) objects: Objects,
-    pub(super) users: Users,
+    pub(super) roles: Roles,
+    pub(super) privileges: Privileges,
+    pub(super) backend: i32,
     pub(super) user: String,
     pub(super) settings: Vec<(&'static str, String)>,
     pub(super) parameters: Vec<Value>,
@@ -61,12 +67,14 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn new(snapshot: Snapshot, parameters: Vec<Value>) -> Self {
-        let Snapshot { objects, users, user, mut settings } = snapshot;
+        let Snapshot { objects, roles, privileges, backend, user, mut settings } = snapshot;
         settings.extend(LIMITS.map(|(name, value)| (name, value.to_owned())));
         let (assignments, depth, steps, bytes, patterns, tables) = Default::default();
         Self {
             objects,
-            users,
+            roles,
+            privileges,
+            backend,
             user,
             settings,
             parameters,
@@ -190,8 +198,8 @@ impl Context {
             (_, Base::RegProc) => types::function_named(text)
                 .ok_or_else(|| missing(SqlErrorCode::UnknownFunction, "function"))?,
             (_, Base::RegNamespace) => {
-                let found = SCHEMAS.iter().find(|(_, name)| *name == text);
-                found.ok_or_else(|| missing(SqlErrorCode::UnknownTable, "schema"))?.0
+                let found = self.objects.schemas.iter().find(|schema| schema.name == text);
+                found.ok_or_else(|| missing(SqlErrorCode::UnknownTable, "schema"))?.oid
             }
             _ => return Err(bad_data(format!("'{text}' is not a valid {}", base.single()))),
         };
@@ -200,7 +208,7 @@ impl Context {
 
     /// Returns the id of the relation with this name.
     pub(super) fn relation(&self, name: &str) -> Result<Option<i64>> {
-        self.spend(self.objects.iter().count()).map(|()| self.objects.oid_of(name))
+        self.spend(name.len()).map(|()| self.objects.oid_of(name))
     }
 
     /// Returns the text form of a value.
@@ -213,7 +221,9 @@ impl Context {
                 Base::RegClass => self.objects.name_of(*oid),
                 Base::RegType => types::format(*oid, -1),
                 Base::RegProc => types::function_name(*oid),
-                Base::RegNamespace => SCHEMAS.iter().find(|it| it.0 == *oid).map(|it| it.1.into()),
+                Base::RegNamespace => {
+                    self.objects.schemas.iter().find(|it| it.oid == *oid).map(|it| it.name.clone())
+                }
                 _ => None,
             }
             .unwrap_or_else(|| oid.to_string()),

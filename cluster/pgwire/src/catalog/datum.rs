@@ -159,7 +159,7 @@ impl Kind {
             "int2" | "smallint" => Base::Int2,
             "int4" | "int" | "integer" => Base::Int4,
             "int8" | "bigint" | "oid" => Base::Int8,
-            "text" | "name" | "varchar" | "character varying" | "\"char\"" => Base::Text,
+            "text" | "name" | "char" | "varchar" | "character varying" | "\"char\"" => Base::Text,
             "regclass" => Base::RegClass,
             "regtype" => Base::RegType,
             "regnamespace" => Base::RegNamespace,

@@ -6,10 +6,11 @@ use rainstorm_sql_service::service::error::Result;
 use super::context::{Assignment, Context};
 use super::datum::{BOOL, Base, Datum, INT4, INT8, Kind, TEXT};
 use super::error::{bad_data, invalid, unsupported};
-use super::objects::{
-    Attribute, DATABASE, OWNER, Object, PG_CATALOG, PUBLIC, hashed_oid, parse_name, quote,
-};
-use super::types;
+use super::objects::{Attribute, DATABASE, OWNER, Object, PG_CATALOG, parse_name, quote};
+use super::roles::role_oid;
+use super::{privileges, query, types};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Word;
 
 const TEXTS: Kind = Base::Text.array();
 const OID: Kind = INT8;
@@ -49,13 +50,18 @@ static OF_CATALOG: &[Function] = &[
     function("version", &[], 0, TEXT, |it| Ok(format!("PostgreSQL {}", it.setting("server_version").unwrap_or_default()).into())),
     function("current_database", &[], 0, TEXT, |_| Ok(DATABASE.into())),
     function("current_catalog", &[], 0, TEXT, |_| Ok(DATABASE.into())),
-    function("current_schema", &[], 0, TEXT, |_| Ok(PUBLIC.into())),
-    function("current_schemas", &[BOOL], 1, TEXTS, |it| Ok(it.flag(0).then_some(PG_CATALOG).into_iter().chain([PUBLIC]).collect())),
+    function("current_schema", &[], 0, TEXT, |it| Ok(it.context.objects.path.first().map(String::as_str).into())),
+    function("current_schemas", &[BOOL], 1, TEXTS, |it| Ok(it.flag(0).then_some(PG_CATALOG).into_iter().chain(it.context.objects.path.iter().map(String::as_str)).collect())),
     function("current_user", &[], 0, TEXT, user),
     function("current_role", &[], 0, TEXT, user),
     function("session_user", &[], 0, TEXT, user),
     function("user", &[], 0, TEXT, user),
-    function("has_database_privilege", &[TEXT, TEXT], 2, BOOL, has_database_privilege),
+    function("has_database_privilege", &[TEXT, TEXT, TEXT], 3, BOOL, has_database_privilege),
+    function("has_schema_privilege", &[TEXT, TEXT, TEXT], 3, BOOL, privileges::on_schema),
+    function("has_table_privilege", &[TEXT, TEXT, TEXT], 3, BOOL, privileges::on_table),
+    function("has_any_column_privilege", &[TEXT, TEXT, TEXT], 3, BOOL, privileges::on_table),
+    function("acldefault", &[TEXT, OID], 2, TEXTS, |it| Ok(privileges::of_owner(it.text(0), &role_name(it.context, it.int(1))?).into_iter().collect())),
+    function("pg_backend_pid", &[], 0, INT4, |it| Ok(i64::from(it.context.backend).into())),
     function("current_setting", &[TEXT, BOOL], 1, TEXT, current_setting),
     function("set_config", &[TEXT, TEXT, BOOL], 3, TEXT, set_config),
     function("pg_my_temp_schema", &[], 0, OID, |_| Ok(0.into())),
@@ -63,7 +69,7 @@ static OF_CATALOG: &[Function] = &[
     // Pools call it to reset a connection. There are no advisory locks.
     function("pg_advisory_unlock_all", &[], 0, TEXT, |_| Ok("".into())),
     function("pg_encoding_to_char", &[INT4], 1, TEXT, |it| Ok(if it.int(0) == UTF8 { "UTF8" } else { "" }.into())),
-    function("pg_get_userbyid", &[OID], 1, TEXT, role_name),
+    function("pg_get_userbyid", &[OID], 1, TEXT, |it| role_name(it.context, it.int(0)).map(Datum::from)),
     function("quote_ident", &[TEXT], 1, TEXT, |it| Ok(quote(it.text(0)).into())),
     function("parse_ident", &[TEXT], 1, TEXTS, parse_ident),
 
@@ -72,7 +78,7 @@ static OF_CATALOG: &[Function] = &[
     function("to_regclass", &[TEXT], 1, Base::RegClass.single(), |it| it.context.relation(it.text(0)).map(Datum::from)),
     function("pg_type_is_visible", &[OID], 1, BOOL, |it| Ok(types::find(it.int(0)).map(|_| true).into())),
     function("pg_collation_is_visible", &[OID], 1, BOOL, |it| Ok((it.int(0) == types::DEFAULT_COLLATION).then_some(true).into())),
-    function("pg_table_is_visible", &[OID], 1, BOOL, |it| Ok(it.object().or(it.indexed()).map(Object::is_visible).into())),
+    function("pg_table_is_visible", &[OID], 1, BOOL, |it| Ok(it.object().or(it.indexed()).map(|it| it.is_visible).into())),
     function("pg_relation_is_publishable", &[OID], 1, BOOL, |it| Ok(it.object().map(|_| false).into())),
     function("obj_description", &[OID, TEXT], 1, TEXT, |it| Ok(it.object().and_then(|it| it.comment.as_deref()).into())),
     function("col_description", &[OID, INT4], 2, TEXT, |it| Ok(it.column().and_then(|it| it.comment.as_deref()).into())),
@@ -82,7 +88,13 @@ static OF_CATALOG: &[Function] = &[
 
     // Sizes are not known, and the other functions describe objects that do not exist.
     function("pg_table_size", &[Base::RegClass.single()], 1, INT8, |_| Ok(Datum::Null)),
+    function("pg_relation_size", &[Base::RegClass.single()], 1, INT8, |_| Ok(Datum::Null)),
+    function("pg_total_relation_size", &[Base::RegClass.single()], 1, INT8, |_| Ok(Datum::Null)),
     function("pg_database_size", &[TEXT], 1, INT8, |_| Ok(Datum::Null)),
+    function("pg_stat_get_numscans", &[OID], 1, INT8, |_| Ok(Datum::Null)),
+    function("pg_get_partkeydef", &[OID], 1, TEXT, |_| Ok(Datum::Null)),
+    function("pg_get_triggerdef", &[OID, BOOL], 1, TEXT, |_| Ok(Datum::Null)),
+    function("pg_tablespace_location", &[OID], 1, TEXT, |_| Ok("".into())),
     function("shobj_description", &[OID, TEXT], 2, TEXT, |_| Ok(Datum::Null)),
     function("pg_size_pretty", &[INT8], 1, TEXT, |it| Ok(pretty_size(it.int(0)).into())),
     function("pg_get_expr", &[TEXT, OID, BOOL], 2, TEXT, |it| Ok(it.text(0).into())),
@@ -96,6 +108,8 @@ static OF_STRINGS: &[Function] = &[
     function("lower", &[TEXT], 1, TEXT, |it| Ok(it.text(0).to_lowercase().into())),
     function("upper", &[TEXT], 1, TEXT, |it| Ok(it.text(0).to_uppercase().into())),
     function("length", &[TEXT], 1, INT4, |it| Ok((it.text(0).chars().count() as i64).into())),
+    function("format", &[TEXT; 8], 1, TEXT, format),
+    function("quote_literal", &[TEXT], 1, TEXT, |it| Ok(format!("'{}'", it.text(0).replace('\'', "''")).into())),
     function("replace", &[TEXT, TEXT, TEXT], 3, TEXT, replace),
     function("btrim", &[TEXT, TEXT], 1, TEXT, |it| Ok(it.text(0).trim_matches(it.trimmed()?).into())),
     function("ltrim", &[TEXT, TEXT], 1, TEXT, |it| Ok(it.text(0).trim_start_matches(it.trimmed()?).into())),
@@ -108,17 +122,41 @@ pub(super) fn find(name: &str) -> Option<&'static Function> {
     OF_CATALOG.iter().chain(OF_STRINGS).find(|function| function.name == name)
 }
 
+/// Returns whether the arguments of a function are cast to text, whatever their types.
+pub(super) fn takes_any_as_text(name: &str) -> bool {
+    ["format", "pg_database_size"].contains(&name)
+        || (name.starts_with("has_") && find(name).is_some())
+}
+
 /// Returns whether a word calls a function that the planner does not have.
 pub(super) fn is_exclusive(word: &str, has_parentheses: bool) -> bool {
     let is = |name: &str| name.eq_ignore_ascii_case(word);
     if has_parentheses { OF_CATALOG.iter().any(|it| is(it.name)) } else { BARE.into_iter().any(is) }
 }
 
+/// Returns whether a word calls a function that only the planner has.
+pub(super) fn is_only_in_planner(word: &Word, has_parentheses: bool) -> bool {
+    use Keyword::{
+        CURRENT_DATE, CURRENT_TIME, CURRENT_TIMESTAMP, LOCALTIME, LOCALTIMESTAMP, NoKeyword,
+    };
+    let name = word.value.to_lowercase();
+    let is_known = || {
+        find(&name).is_some()
+            || name.contains("pg_")
+            || name.starts_with("array_")
+            || query::is_special(&name)
+    };
+    matches!(
+        word.keyword,
+        CURRENT_DATE | CURRENT_TIME | CURRENT_TIMESTAMP | LOCALTIME | LOCALTIMESTAMP
+    ) || (has_parentheses && word.keyword == NoKeyword && !is_known())
+}
+
 /// Returns whether a word names a function or a type that may look up an object.
 pub(super) fn reads_objects(word: &str) -> bool {
     let word = word.to_lowercase();
     let takes_id = |it: &Function| it.parameters.first().is_some_and(|it| it.base.is_integer());
-    word.ends_with("regclass") || find(&word).is_some_and(takes_id)
+    word.ends_with("regclass") || word.ends_with("_privilege") || find(&word).is_some_and(takes_id)
 }
 
 impl<'a> Call<'a> {
@@ -127,7 +165,7 @@ impl<'a> Call<'a> {
         self.arguments.get(index).and_then(Datum::int).unwrap_or_default()
     }
 
-    fn text(&self, index: usize) -> &'a str {
+    pub(super) fn text(&self, index: usize) -> &'a str {
         self.arguments.get(index).and_then(Datum::text).unwrap_or_default()
     }
 
@@ -166,10 +204,10 @@ fn user(call: &Call<'_>) -> Result<Datum> {
 }
 
 fn has_database_privilege(call: &Call<'_>) -> Result<Datum> {
-    if call.text(0) == DATABASE && call.text(1).eq_ignore_ascii_case("CONNECT") {
+    if call.text(1) == DATABASE && call.text(2).eq_ignore_ascii_case("CONNECT") {
         return Ok(true.into());
     }
-    Err(unsupported(format!("the privilege {} on the database {}", call.text(1), call.text(0))))
+    Err(unsupported(format!("the privilege {} on the database {}", call.text(2), call.text(1))))
 }
 
 fn current_setting(call: &Call<'_>) -> Result<Datum> {
@@ -189,13 +227,30 @@ fn set_config(call: &Call<'_>) -> Result<Datum> {
     Ok(call.text(1).into())
 }
 
-fn role_name(call: &Call<'_>) -> Result<Datum> {
-    if call.int(0) == OWNER.0 {
-        return Ok(OWNER.1.into());
+fn role_name(context: &Context, oid: i64) -> Result<String> {
+    context.spend(context.roles.len())?;
+    let name = context.roles.keys().find(|name| role_oid(name) == oid).map(String::as_str);
+    let name = name.or((oid == OWNER.0).then_some(OWNER.1));
+    Ok(name.map_or_else(|| format!("unknown (OID={oid})"), str::to_owned))
+}
+
+/// Supports `%s`, `%I` and `%%`.
+fn format(call: &Call<'_>) -> Result<Datum> {
+    let (mut text, mut used, mut characters) = (String::new(), 0, call.text(0).chars());
+    while let Some(character) = characters.next() {
+        let conversion = if character == '%' { characters.next() } else { None };
+        used += usize::from(conversion.is_some_and(|it| it != '%'));
+        match conversion {
+            None | Some('%') => text.push(character),
+            Some(_) if used >= call.arguments.len() => {
+                return Err(bad_data("too few arguments for format()"));
+            }
+            Some('s') => text.push_str(call.text(used)),
+            Some('I') => text.push_str(&quote(call.text(used))),
+            Some(other) => return Err(unsupported(format!("%{other} in format()"))),
+        }
     }
-    let name = call.context.users.keys().find(|name| hashed_oid(name) == call.int(0));
-    call.context.spend(call.context.users.len())?;
-    Ok(name.cloned().unwrap_or_else(|| format!("unknown (OID={})", call.int(0))).into())
+    call.context.hold(text.len()).map(|()| text.into())
 }
 
 fn parse_ident(call: &Call<'_>) -> Result<Datum> {
@@ -214,7 +269,12 @@ fn index_definition(call: &Call<'_>) -> Option<String> {
 }
 
 fn constraint_definition(call: &Call<'_>) -> Option<String> {
-    Some(format!("PRIMARY KEY ({})", call.context.objects.of_constraint(call.int(0))?.key_sql()))
+    let (objects, oid) = (&call.context.objects, call.int(0));
+    let key = objects.of_constraint(oid).map(|table| format!("PRIMARY KEY ({})", table.key_sql()));
+    let mut checks = objects.iter().flat_map(Object::checks);
+    key.or_else(|| {
+        checks.find(|it| it.0 == oid).map(|(.., condition)| format!("CHECK (({condition}))"))
+    })
 }
 
 fn pretty_size(bytes: i64) -> String {

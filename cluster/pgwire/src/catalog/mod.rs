@@ -3,19 +3,25 @@
 //! Clients write these queries in PostgreSQL's own dialect, so they do not go to the planner. They
 //! run here, on a snapshot of the session's definitions, and can reach nothing else.
 //!
-//! - `snapshot`: reads `objects` from `rainstorm.relations`, and `roles` from SHOW USERS
-//! - `tables`, `rows`: the columns and the rows of the catalog's tables
+//! - `snapshot`: reads `objects` from `rainstorm.relations`, and `roles` and `privileges` with SHOW
+//! - `dump`: what `pg_dump` sees of them
+//! - `tables`, `empty_tables`, `rows`: the columns and the rows of the catalog's tables
 //! - `functions`: PostgreSQL's functions, and `types` its types
 //! - `query`: evaluates a query; `datum` has its values, and `context` its limits
+//! - `session_values`: lends some of the functions to ordinary statements
 
 mod context;
 mod datum;
+mod dump;
+mod empty_tables;
 mod error;
 mod functions;
 mod objects;
+mod privileges;
 mod query;
 mod roles;
 mod rows;
+mod session_values;
 mod snapshot;
 mod tables;
 mod types;
@@ -30,21 +36,21 @@ use rainstorm_sql_service::service::session::Session;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use self::context::{Assignment, Context, Snapshot};
-use self::objects::{INFORMATION_SCHEMA, Objects, PG_CATALOG};
-use self::roles::Users;
+use self::context::{Assignment, Context};
+use self::objects::{INFORMATION_SCHEMA, PG_CATALOG};
+pub(super) use self::session_values::with_session_values;
 use super::settings::Settings;
 
 /// Returns whether a statement is a query of the catalog.
 ///
 /// It is if it names one of the catalog's schemas or tables, or if it has no FROM and calls a
-/// function that only the catalog has.
+/// function that only the catalog has, but none that the catalog lacks.
 pub(super) fn answers(sql: &StatementText) -> bool {
     if !sql.is_query() {
         return false;
     }
     let tokens: Vec<_> = sql.tokens().collect();
-    let (mut has_from, mut has_call) = (false, false);
+    let (mut has_from, mut has_call, mut has_other) = (false, false, false);
     for (index, token) in tokens.iter().enumerate() {
         let Token::Word(word) = token else { continue };
         let is = |name: &str| word.value.eq_ignore_ascii_case(name);
@@ -54,7 +60,7 @@ pub(super) fn answers(sql: &StatementText) -> bool {
         }
         let is_schema = after == Some(&Token::Period) && (is(PG_CATALOG) || is(INFORMATION_SCHEMA));
         let is_table = matches!(sql.keyword(before), Keyword::FROM | Keyword::JOIN)
-            && tables::ALL.iter().any(|table| table.schema == PG_CATALOG && is(table.name));
+            && tables::all().any(|table| table.schema == PG_CATALOG && is(table.name));
         if is_schema || is_table {
             return true;
         }
@@ -62,8 +68,9 @@ pub(super) fn answers(sql: &StatementText) -> bool {
         has_call |= !has_from
             && sql.keyword(before) != Keyword::AS
             && functions::is_exclusive(&word.value, after == Some(&Token::LParen));
+        has_other |= functions::is_only_in_planner(word, after == Some(&Token::LParen));
     }
-    has_call && !has_from && sql.keyword(0) == Keyword::SELECT
+    has_call && !has_from && !has_other && sql.keyword(0) == Keyword::SELECT
 }
 
 /// Returns the numbers of the parameters that a query casts to `oid[]`. All others are text.
@@ -97,34 +104,24 @@ pub(super) async fn execute(
     session: &mut Session,
     settings: &Settings,
 ) -> Result<(Execution, Vec<Assignment>)> {
-    let (rows, assignments) = evaluate(sql, values, session, settings, query::run).await?;
-    Ok((Execution::of_rows(columns_of(&rows), rows), assignments))
+    let (rows, (assignments, warnings)) =
+        evaluate(sql, values, session, settings, query::run).await?;
+    Ok((Execution::of_rows(columns_of(&rows), rows).after_warnings(warnings), assignments))
 }
 
+/// Returns the result of a query, with its assignments and its warnings.
 async fn evaluate(
     sql: &StatementText,
     values: &[Value],
     session: &mut Session,
     settings: &Settings,
     action: fn(&str, &Context) -> Result<RecordBatch>,
-) -> Result<(RecordBatch, Vec<Assignment>)> {
-    // Drivers ask for the version, the schema and types when they connect, which needs no objects.
-    let needs_objects = sql.tokens().any(|token| match token {
-        Token::Word(word) => {
-            rows::reads_objects(&word.value) || functions::reads_objects(&word.value)
-        }
-        _ => false,
-    });
-    let objects = if needs_objects { Objects::read(session).await? } else { Objects::default() };
-    let user = settings.user.clone();
-    let names = |name| sql.tokens().any(|token| tables::is_name(token, name));
-    let needs_users = names("pg_roles") || names("pg_get_userbyid");
-    let users = if needs_users { roles::users(session, &user).await? } else { Users::new() };
-    let snapshot = Snapshot { objects, users, user, settings: settings.all(session) };
+) -> Result<(RecordBatch, (Vec<Assignment>, Vec<String>))> {
+    let (snapshot, warnings) = Box::pin(snapshot::read(sql, values, session, settings)).await?;
     let (text, values) = (sql.text().to_owned(), values.to_vec());
     planning_threads::on_thread(move || {
         let context = Context::new(snapshot, values);
-        Ok((action(&text, &context)?, context.assignments.take()))
+        Ok((action(&text, &context)?, (context.assignments.take(), warnings)))
     })
     .await?
 }

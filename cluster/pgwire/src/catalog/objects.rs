@@ -1,4 +1,4 @@
-//! The tables and views that a session sees, with the ids that PostgreSQL's catalog needs.
+//! The schemas, tables and views that a session sees, with the ids that PostgreSQL's catalog needs.
 
 use std::collections::BTreeMap;
 
@@ -16,23 +16,25 @@ use super::types;
 
 pub(super) const DATABASE: &str = "rainstorm";
 pub(super) const PUBLIC: &str = "public";
-/// The id and the name of the role that owns every object.
+/// The id and the name of the role that stands for the admins as an owner.
 pub(super) const OWNER: (i64, &str) = (10, "rainstorm");
-pub(super) const SCHEMAS: [(i64, &str); 4] =
+const SCHEMAS: [(i64, &str); 4] =
     [(11, PG_CATALOG), (2200, PUBLIC), (13_000, INFORMATION_SCHEMA), (13_001, "rainstorm")];
 /// The lowest id of an object that is not built in.
 const FIRST_OID: i64 = 16_384;
-/// The ids of one relation: its own, its key's index and its key's constraint.
+/// The ids of one relation: its own, its key's index or its view's rule, and its key's constraint.
 const OIDS_EACH: i64 = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Class {
+    #[default]
     Table,
     View,
     MaterializedView,
 }
 
 /// A table or a view.
+#[derive(Default)]
 pub(super) struct Object {
     pub(super) oid: i64,
     pub(super) schema: String,
@@ -45,6 +47,36 @@ pub(super) struct Object {
     pub(super) columns: Vec<Attribute>,
     /// The names of the primary key's columns.
     pub(super) key: Vec<String>,
+    pub(super) owner: String,
+    /// Whether its name needs no schema.
+    pub(super) is_visible: bool,
+    pub(super) connector: Option<String>,
+    /// The tables and views that a view reads, as the planner names them.
+    pub(super) inputs: Vec<String>,
+    /// The names and the conditions of its CHECK constraints.
+    checks: Vec<(String, String)>,
+    pub(super) has_indexes: bool,
+}
+
+pub(super) struct Schema {
+    pub(super) oid: i64,
+    pub(super) name: String,
+    pub(super) owner: String,
+}
+
+impl Schema {
+    pub(super) fn is_system(&self) -> bool {
+        is_system(&self.name)
+    }
+}
+
+fn is_system(schema: &str) -> bool {
+    schema != PUBLIC && SCHEMAS.iter().any(|(_, name)| *name == schema)
+}
+
+pub(super) fn schema_oid(schema: &str) -> i64 {
+    let fixed = SCHEMAS.iter().find(|(_, name)| *name == schema);
+    fixed.map_or_else(|| hashed_oid(&format!("{schema}.")), |(oid, _)| *oid)
 }
 
 pub(super) struct Attribute {
@@ -54,42 +86,93 @@ pub(super) struct Attribute {
     pub(super) is_nullable: bool,
     /// The SQL of its DEFAULT.
     pub(super) default: Option<String>,
+    pub(super) is_identity: bool,
     pub(super) comment: Option<String>,
 }
 
-/// All objects, by their ids.
+/// The schemas, and the tables and views by their ids.
 #[derive(Default)]
-pub(super) struct Objects(BTreeMap<i64, Object>);
+pub(super) struct Objects {
+    by_oid: BTreeMap<i64, Object>,
+    /// The ids of the objects with each name, in lower case and without its schema.
+    by_name: BTreeMap<String, Vec<i64>>,
+    pub(super) schemas: Vec<Schema>,
+    /// The schemas of the search path that exist.
+    pub(super) path: Vec<String>,
+}
 
 impl Objects {
+    /// Reads the schemas, and finds those of a search path.
+    pub(super) async fn read_schemas(
+        &mut self,
+        session: &mut Session,
+        path: &str,
+        user: &str,
+    ) -> Result<()> {
+        let own = |rows: &_, row| {
+            Some((
+                string(rows, "name", row)?,
+                string(rows, "owner", row).filter(|it| !it.is_empty()),
+            ))
+        };
+        let system =
+            SCHEMAS.iter().filter(|it| is_system(it.1)).map(|(_, name)| ((*name).to_owned(), None));
+        for (name, owner) in system.chain(rows_of(session, "SHOW SCHEMAS", own).await?) {
+            let owner = owner.unwrap_or_else(|| OWNER.1.to_owned());
+            self.schemas.push(Schema { oid: schema_oid(&name), name, owner });
+        }
+        self.schemas.sort_by_key(|schema| schema.oid);
+        let names = path.split(',').map(|name| name.trim().trim_matches(['"', '\'']));
+        let find = |name: &str| {
+            let name = if name == "$user" { user } else { name };
+            self.schemas.iter().find(|it| !it.is_system() && it.name.eq_ignore_ascii_case(name))
+        };
+        self.path = names.filter_map(find).map(|schema| schema.name.clone()).collect();
+        if self.path.is_empty() && !path.trim().is_empty() && !session.is_postgres() {
+            self.path.push(PUBLIC.to_owned());
+        }
+        Ok(())
+    }
+
     /// Reads the definitions in one query, so that they belong to one version of the catalog.
-    pub(super) async fn read(session: &mut Session) -> Result<Self> {
+    pub(super) async fn read_relations(session: &mut Session) -> Result<Vec<Object>> {
         let mut all = rows_of(session, "SELECT * FROM rainstorm.relations", Object::of_row).await?;
         // This port has an `information_schema` of its own.
         all.retain(|object| object.schema != INFORMATION_SCHEMA);
-        all.sort_by(|left, right| left.name.cmp(&right.name));
-        let mut objects = Self::default();
-        for table in tables::ALL {
-            objects.insert(Object::of_table(table), table.oid);
+        Ok(all)
+    }
+
+    /// Adds tables and views, and the tables of the catalog itself.
+    pub(super) fn add(&mut self, mut all: Vec<Object>) {
+        for table in tables::all() {
+            self.insert(Object::of_table(table), table.oid);
         }
-        for object in all {
-            objects.insert(object, None);
+        let place = |it: &Object| self.path.iter().position(|schema| *schema == it.schema);
+        all.sort_by_cached_key(|it| {
+            (it.name.clone(), !it.is_temporary, place(it).unwrap_or(usize::MAX))
+        });
+        let mut last = None;
+        for mut object in all {
+            let is_first = last.replace(object.name.clone()).as_ref() != Some(&object.name);
+            object.is_visible =
+                is_first && (object.is_temporary || self.path.contains(&object.schema));
+            self.insert(object, None);
         }
-        Ok(objects)
     }
 
     /// Adds an object. Its id is a hash of its name, because a client that has learned an id uses it
     /// in later queries, while other objects come and go.
     fn insert(&mut self, object: Object, fixed: Option<i64>) {
         let mut oid = fixed.unwrap_or_else(|| hashed_oid(&object.full_name()));
-        while self.0.contains_key(&oid) {
+        while self.by_oid.contains_key(&oid) {
             oid += OIDS_EACH;
         }
-        self.0.insert(oid, Object { oid, ..object });
+        self.by_name.entry(object.name.to_lowercase()).or_default().push(oid);
+        self.by_oid.insert(oid, Object { oid, ..object });
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Object> {
-        self.0.values()
+        self.by_oid.values()
     }
 
     /// Returns the objects that have a primary key.
@@ -98,7 +181,7 @@ impl Objects {
     }
 
     pub(super) fn get(&self, oid: i64) -> Option<&Object> {
-        self.0.get(&oid)
+        self.by_oid.get(&oid)
     }
 
     pub(super) fn of_index(&self, oid: i64) -> Option<&Object> {
@@ -115,25 +198,44 @@ impl Objects {
         let parts = parse_name(name)?;
         let (name, qualifiers) = parts.split_last()?;
         let is_in_schema = |object: &&Object| match qualifiers {
-            [] => object.is_visible(),
+            [] => object.is_visible,
             [schema] => object.schema == *schema,
             [database, schema] => database == DATABASE && object.schema == *schema,
             _ => false,
         };
-        let candidates = || self.iter().filter(is_in_schema);
+        let candidates = || self.named(name).filter(is_in_schema);
         let exact = candidates().find(|it| it.name == *name);
         let found = exact.or_else(|| candidates().find(|it| it.name.eq_ignore_ascii_case(name)));
-        let index = || candidates().find(|it| it.has_key() && it.key_name() == *name);
+        let index = || {
+            self.named(name.trim_end_matches("_pkey"))
+                .filter(is_in_schema)
+                .find(|it| it.has_key() && it.key_name() == *name)
+        };
         found.map(|object| object.oid).or_else(|| index().map(Object::index_oid))
+    }
+
+    /// Returns the objects that have a name, in any case and in any schema.
+    fn named(&self, name: &str) -> impl Iterator<Item = &Object> + use<'_> {
+        self.by_name
+            .get(&name.to_lowercase())
+            .into_iter()
+            .flatten()
+            .filter_map(|oid| self.get(*oid))
+    }
+
+    /// Returns the tables and views that a view reads.
+    pub(super) fn inputs_of<'a>(&'a self, view: &'a Object) -> impl Iterator<Item = &'a Object> {
+        view.inputs.iter().filter_map(|input| {
+            let short = input.split_once('.').map_or(&**input, |(_, short)| short);
+            self.named(short).chain(self.named(input)).find(|it| it.planner_name() == *input)
+        })
     }
 
     /// Returns the name by which a query finds a relation.
     pub(super) fn name_of(&self, oid: i64) -> Option<String> {
         let index = || self.of_index(oid).map(|object| quote(&object.key_name()));
         let object = self.get(oid);
-        object
-            .map(|it| if it.is_visible() { quote(&it.name) } else { it.full_name() })
-            .or_else(index)
+        object.map(|it| if it.is_visible { quote(&it.name) } else { it.full_name() }).or_else(index)
     }
 }
 
@@ -143,13 +245,20 @@ impl Object {
         let (columns, key) = (list(rows, "columns", row)?, list(rows, "primary_key", row)?);
         let (defaults, types) =
             (list(rows, "column_defaults", row), list(rows, "column_types", row));
+        let identities = list(rows, "column_identities", row);
         let element = |texts: &Option<ArrayRef>, index| {
             let texts = texts.as_ref().filter(|it| index < it.len() && it.is_valid(index))?;
             array_value_to_string(texts, index).ok()
         };
         let columns = (0..columns.len()).map(|at| {
             let declared = element(&types, at).unwrap_or_default();
-            Attribute::of_row(&columns, at, &declared, element(&defaults, at))
+            let column = Attribute::of_row(&columns, at, &declared, element(&defaults, at))?;
+            Some(Attribute { is_identity: element(&identities, at).is_some(), ..column })
+        });
+        let (inputs, checks) = (list(rows, "depends_on", row)?, list(rows, "checks", row));
+        let checks = checks.iter().flat_map(|all| {
+            (0..all.len())
+                .filter_map(move |at| string(all, "name", at).zip(string(all, "definition", at)))
         });
         let key = (0..key.len()).map(|index| array_value_to_string(&key, index).ok());
         Some(Self {
@@ -166,6 +275,14 @@ impl Object {
             definition: string(rows, "definition", row),
             columns: columns.collect::<Option<_>>()?,
             key: key.collect::<Option<_>>()?,
+            owner: string(rows, "owner", row).unwrap_or_else(|| OWNER.1.to_owned()),
+            is_visible: false,
+            connector: string(rows, "connector", row),
+            inputs: (0..inputs.len())
+                .filter_map(|at| array_value_to_string(&inputs, at).ok())
+                .collect(),
+            checks: checks.collect(),
+            has_indexes: list(rows, "indexes", row).is_some_and(|all| !all.is_empty()),
         })
     }
 
@@ -176,32 +293,47 @@ impl Object {
             modifier: -1,
             is_nullable: true,
             default: None,
+            is_identity: false,
             comment: None,
         });
         Self {
-            oid: 0,
             schema: table.schema.to_owned(),
             name: table.name.to_owned(),
             class: if table.oid.is_some() { Class::Table } else { Class::View },
-            is_temporary: false,
-            comment: None,
-            definition: None,
             columns: columns.collect(),
-            key: Vec::new(),
+            owner: OWNER.1.to_owned(),
+            is_visible: table.schema == PG_CATALOG,
+            ..Self::default()
         }
     }
 
-    /// Returns whether its name needs no schema.
-    pub(super) fn is_visible(&self) -> bool {
-        self.schema == PUBLIC || self.schema == PG_CATALOG
+    pub(super) fn is_system(&self) -> bool {
+        is_system(&self.schema)
     }
 
     pub(super) fn full_name(&self) -> String {
-        format!("{}.{}", self.schema, quote(&self.name))
+        format!("{}.{}", quote(&self.schema), quote(&self.name))
     }
 
-    pub(super) fn schema_oid(&self) -> Option<i64> {
-        SCHEMAS.iter().find(|(_, name)| *name == self.schema).map(|(oid, _)| *oid)
+    /// Returns the name that the planner has for it.
+    pub(super) fn planner_name(&self) -> String {
+        if self.schema == PUBLIC {
+            self.name.clone()
+        } else {
+            format!("{}.{}", self.schema, self.name)
+        }
+    }
+
+    pub(super) fn schema_oid(&self) -> i64 {
+        schema_oid(&self.schema)
+    }
+
+    /// Returns the id, the name and the condition of each CHECK constraint.
+    pub(super) fn checks(&self) -> impl Iterator<Item = (i64, &str, &str)> {
+        let oid = |name: &str| hashed_oid(&format!("{} {name}", self.full_name()));
+        self.checks
+            .iter()
+            .map(move |(name, condition)| (oid(name), name.as_str(), condition.as_str()))
     }
 
     pub(super) fn has_key(&self) -> bool {
@@ -246,6 +378,7 @@ impl Attribute {
             modifier: Type::of_arrow(&data_type).modifier(&data_type).into(),
             is_nullable: flag(columns, "is_nullable", row)?,
             default,
+            is_identity: false,
             comment: string(columns, "comment", row),
         })
     }
@@ -258,7 +391,7 @@ pub(super) fn hashed_oid(name: &str) -> i64 {
 }
 
 /// The words that PostgreSQL reserves.
-const RESERVED: &str = "all analyse analyze and any array as asc asymmetric authorization between \
+pub(super) const RESERVED: &str = "all analyse analyze and any array as asc asymmetric authorization between \
     binary both case cast check collate collation column concurrently constraint create cross \
     current_catalog current_date current_role current_schema current_time current_timestamp \
     current_user default deferrable desc distinct do else end except false fetch for foreign freeze \

@@ -2,13 +2,14 @@
 
 use rainstorm_sql_service::service::error::Result;
 
+use super::super::settings;
 use super::context::Context;
 use super::datum::{Datum, Row, UNKNOWN, datums};
 use super::objects::{
-    Attribute, Class, DATABASE, OWNER, Object, Objects, PUBLIC, SCHEMAS, hashed_oid,
+    Attribute, Class, DATABASE, Object, Objects, PUBLIC, Schema, hashed_oid, schema_oid,
 };
-use super::roles::Users;
-use super::tables::{PG_CATALOG, PG_CLASS, Table};
+use super::roles::{Role, role_oid};
+use super::tables::{PG_CATALOG, PG_CLASS, PG_NAMESPACE, PG_REWRITE, Table};
 use super::types::{self, DEFAULT_COLLATION, PgType};
 
 /// The access method under which a primary key is listed. Clients expect one that they know.
@@ -16,7 +17,10 @@ const BTREE: i64 = 403;
 const DATABASE_OID: i64 = 5;
 const TABLESPACE_OID: i64 = 1663;
 /// The tables whose rows are derived from the objects.
-const OF_OBJECTS: [&str; 14] = [
+const OF_OBJECTS: [&str; 17] = [
+    "pg_depend",
+    "pg_rewrite",
+    "pg_stat_user_tables",
     "pg_attrdef",
     "pg_attribute",
     "pg_class",
@@ -44,43 +48,78 @@ pub(super) fn of_table(table: &Table, context: &Context) -> Result<Vec<Row>> {
     let constants = constants.collect::<Result<Vec<_>>>()?;
     let complete = |leading: Vec<Datum>| {
         let rest = constants.iter().skip(leading.len()).cloned();
-        leading.into_iter().chain(rest).collect()
+        leading.into_iter().chain(rest).chain([table.oid.into()]).collect()
     };
     let name = table.name;
-    let rows = if reads_objects(name) {
-        of_objects(name, &context.objects)
-    } else {
-        of_server(name, context)
-    };
+    let rows =
+        if reads_objects(name) { of_objects(name, context) } else { of_server(name, context) };
     Ok(rows.into_iter().map(complete).collect())
 }
 
 /// Returns the first values of each row, up to the last one that is not constant.
 fn of_server(table: &str, context: &Context) -> Vec<Vec<Datum>> {
+    let schemas = context.objects.schemas.iter();
+    let namespace = |Schema { oid, name, owner }: &Schema| {
+        datums![*oid, &**name, role_oid(owner), context.privileges.list(true, name, owner)]
+    };
+    let role = |(name, it): (&String, &Role)| {
+        datums![role_oid(name), &**name, it.can_log_in, it.is_admin, it.is_admin]
+    };
+    let members = context.roles.iter().flat_map(|(name, role)| {
+        role.members.iter().map(move |it| datums![role_oid(name), role_oid(it)])
+    });
     match table {
+        "pg_auth_members" => members.collect(),
         "pg_am" => vec![datums![BTREE, "btree"]],
         "pg_collation" => vec![datums![DEFAULT_COLLATION, "default"]],
         "pg_database" => vec![datums![DATABASE_OID, DATABASE]],
-        "pg_namespace" => SCHEMAS.map(|(oid, name)| datums![oid, name]).into(),
-        "pg_roles" => roles(&context.users),
-        "pg_settings" => context.settings.iter().map(|it| datums![it.0, &*it.1]).collect(),
+        "pg_namespace" => schemas.map(namespace).collect(),
+        "pg_roles" => context.roles.iter().map(role).collect(),
+        "pg_settings" => context
+            .settings
+            .iter()
+            .map(|it| datums![it.0, &*it.1, settings::default_of(it.0)])
+            .collect(),
         "pg_tablespace" => vec![datums![TABLESPACE_OID, "pg_default"]],
         "pg_type" => types::ALL.iter().flat_map(type_and_array).collect(),
-        "schemata" => SCHEMAS.map(|(_, name)| datums![DATABASE, name]).into(),
+        "schemata" => schemas.map(|schema| datums![DATABASE, &*schema.name]).collect(),
         _ => Vec::new(),
     }
 }
 
 /// Does the same for one of [`OF_OBJECTS`].
-fn of_objects(table: &str, objects: &Objects) -> Vec<Vec<Datum>> {
+fn of_objects(table: &str, context: &Context) -> Vec<Vec<Datum>> {
+    let objects = &context.objects;
+    let views = || objects.iter().filter(|object| object.definition.is_some());
     let of_class = |class| objects.iter().filter(move |object| object.class == class);
-    let owned = |it: &Object, rest| [datums![&*it.schema, &*it.name, OWNER.1], rest].concat();
+    let owned = |it: &Object, rest| [datums![&*it.schema, &*it.name, &*it.owner], rest].concat();
     match table {
         "pg_attrdef" => objects.iter().flat_map(defaults).collect(),
         "pg_attribute" => attributes(objects),
-        "pg_class" => objects.iter().map(class).chain(objects.keyed().map(index_class)).collect(),
-        "pg_constraint" => objects.keyed().map(constraint).collect(),
-        "pg_description" => objects.iter().flat_map(descriptions).collect(),
+        "pg_class" => objects
+            .iter()
+            .map(|it| class(it, context))
+            .chain(objects.keyed().map(index_class))
+            .collect(),
+        "pg_constraint" => {
+            objects.keyed().map(constraint).chain(objects.iter().flat_map(checks)).collect()
+        }
+        "pg_depend" => views()
+            .flat_map(|view| {
+                objects
+                    .inputs_of(view)
+                    .map(|it| datums![PG_REWRITE, view.index_oid(), PG_CLASS, it.oid])
+            })
+            .collect(),
+        "pg_rewrite" => views().map(|view| datums![view.index_oid(), view.oid]).collect(),
+        "pg_stat_user_tables" => of_class(Class::Table)
+            .filter(|it| !it.is_system())
+            .map(|it| datums![it.oid, &*it.schema, &*it.name])
+            .collect(),
+        "pg_description" => {
+            let public = datums![schema_oid(PUBLIC), PG_NAMESPACE, 0, "standard public schema"];
+            objects.iter().flat_map(descriptions).chain([public]).collect()
+        }
         "pg_index" => objects.keyed().map(index).collect(),
         "pg_tables" => of_class(Class::Table).map(|it| owned(it, datums![it.has_key()])).collect(),
         "pg_views" => {
@@ -100,16 +139,7 @@ fn of_objects(table: &str, objects: &Objects) -> Vec<Vec<Datum>> {
     }
 }
 
-fn roles(users: &Users) -> Vec<Vec<Datum>> {
-    let user = |(name, is_admin): (&String, &bool)| {
-        let oid = if name == OWNER.1 { OWNER.0 } else { hashed_oid(name) };
-        datums![oid, name.as_str(), true, *is_admin, *is_admin]
-    };
-    let owner = datums![OWNER.0, OWNER.1, false, false, false];
-    users.iter().map(user).chain((!users.contains_key(OWNER.1)).then_some(owner)).collect()
-}
-
-fn class(object: &Object) -> Vec<Datum> {
+fn class(object: &Object, context: &Context) -> Vec<Datum> {
     let kind = match object.class {
         Class::Table => "r",
         Class::View => "v",
@@ -124,7 +154,10 @@ fn class(object: &Object) -> Vec<Datum> {
         persistence(object),
         width,
         object.has_key(),
-        0
+        0,
+        role_oid(&object.owner),
+        object.checks().count() as i64,
+        context.privileges.list(false, &object.planner_name(), &object.owner),
     ]
 }
 
@@ -138,7 +171,9 @@ fn index_class(table: &Object) -> Vec<Datum> {
         persistence(table),
         width,
         false,
-        BTREE
+        BTREE,
+        role_oid(&table.owner),
+        0
     ]
 }
 
@@ -189,6 +224,12 @@ fn constraint(table: &Object) -> Vec<Datum> {
     datums![oid, table.key_name(), schema, table.oid, table.index_oid(), key_numbers(table)]
 }
 
+fn checks(table: &Object) -> impl Iterator<Item = Vec<Datum>> {
+    table.checks().map(|(oid, name, _)| {
+        datums![oid, name, table.schema_oid(), table.oid, 0, Datum::Null, "c"]
+    })
+}
+
 fn index(table: &Object) -> Vec<Datum> {
     let (width, options) = (table.key.len() as i64, table.key.iter().map(|_| 0).collect::<Datum>());
     datums![table.index_oid(), table.oid, width, width, key_numbers(table), options]
@@ -227,7 +268,7 @@ fn key_columns(table: &Object) -> impl Iterator<Item = Vec<Datum>> {
 
 fn table_type(object: &Object) -> &'static str {
     match object.class {
-        _ if object.schema != PUBLIC => "SYSTEM VIEW",
+        _ if object.is_system() => "SYSTEM VIEW",
         Class::Table if object.is_temporary => "LOCAL TEMPORARY",
         Class::Table => "BASE TABLE",
         Class::View => "VIEW",
@@ -249,6 +290,7 @@ fn columns(object: &Object) -> impl Iterator<Item = Vec<Datum>> {
             scale,
             PG_CATALOG,
             column.default.as_deref(),
+            if column.is_identity { "YES" } else { "NO" },
         ];
         named(object, rest)
     })

@@ -125,7 +125,9 @@ impl Client {
                 catalog::describe(sql, values, &mut self.session, &self.settings).await.map(Some)
             }
             Command::Sql(sql) => {
-                let columns = self.session.describe(sql, values).await?;
+                let replaced = self.with_session_values(sql).await?;
+                let columns =
+                    self.session.describe(replaced.as_ref().unwrap_or(sql), values).await?;
                 columns.map(|columns| without_values(columns, sql, values)).transpose()
             }
             Command::Fetch(name, _) => self.cursor_columns(name).map(Some),
@@ -244,7 +246,16 @@ impl Client {
             }
             return Ok(execution);
         }
-        self.session.execute(sql, values).await
+        let replaced = self.with_session_values(sql).await?;
+        self.session.execute(replaced.as_ref().unwrap_or(sql), values).await
+    }
+
+    /// Returns a statement with the values of functions such as `current_user`, if it calls any.
+    pub(super) async fn with_session_values(
+        &mut self,
+        sql: &StatementText,
+    ) -> Result<Option<StatementText>> {
+        catalog::with_session_values(sql, &mut self.session, &self.settings).await
     }
 
     async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
@@ -388,9 +399,11 @@ fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
     }
     let words: Vec<_> = sql.tokens().take(6).map(|it| it.to_string().to_uppercase()).collect();
     let kind = words.iter().find_map(|word| match word.as_str() {
-        kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB" | "INDEX") => Some(kind),
+        kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB" | "INDEX" | "SCHEMA" | "ROLE"
+        | "DATABASE") => Some(kind),
         "MATERIALIZED" => Some("MATERIALIZED VIEW"),
         "USER" => Some("ROLE"),
+        "DEFAULT" => Some("DEFAULT PRIVILEGES"),
         _ => None,
     });
     match (words.first().map_or("", String::as_str), kind) {

@@ -93,13 +93,21 @@ impl Target {
     }
 
     fn script(&self, options: &str) -> String {
-        let fields = (1..).zip(&self.columns).map(|(key, it)| format!("`{key}` {}", it.declared));
+        let column = |(key, it): (usize, &Column)| match it.data_type {
+            // JSON has no intervals.
+            DataType::Interval(_) => {
+                (format!("`{key}` STRING"), format!("CAST(`{key}` AS INTERVAL)"))
+            }
+            _ => (format!("`{key}` {}", it.declared), format!("`{key}`")),
+        };
+        let (fields, values): (Vec<_>, Vec<_>) = (1..).zip(&self.columns).map(column).unzip();
         format!(
             "CREATE TEMPORARY TABLE {ROWS_TABLE} ({}) WITH ({options});
-             INSERT INTO {} ({}) SELECT * FROM {ROWS_TABLE}",
-            list(fields),
+             INSERT INTO {} ({}) SELECT {} FROM {ROWS_TABLE}",
+            fields.join(", "),
             self.table,
             list(self.columns.iter().map(|column| identifier_sql(&column.name))),
+            values.join(", "),
         )
     }
 }

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use chrono::{DateTime, Utc};
 use rainstorm_engine::time::Zone;
-use rainstorm_planner::prepared::{ValueType, parse_boolean};
+use rainstorm_planner::prepared::{ValueType, parse_boolean, parse_interval};
 
 use super::decode::{array_from_text, from_text, without_offset};
 use super::{JSON, Type};
@@ -45,7 +45,11 @@ pub(crate) fn to_json(data_type: &DataType, text: &str, zone: Zone) -> Option<St
             from_text(kind, trimmed).filter(|it| string_to_datetime(&Utc, it).is_ok())?
         }
         ValueType::Instant => instant(trimmed, zone)?,
-        ValueType::String | ValueType::Unknown | ValueType::Interval => text.to_owned(),
+        // COPY casts this spelling, which all dialects read.
+        ValueType::Interval => parse_interval(text).map(|it| {
+            format!("{} months {} days {} microseconds", it.months, it.days, it.nanoseconds / 1000)
+        })?,
+        ValueType::String | ValueType::Unknown => text.to_owned(),
     };
     serde_json::to_string(&string).ok()
 }

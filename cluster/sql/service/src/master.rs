@@ -85,6 +85,10 @@ impl Master {
             jobs,
             node,
         });
+        let (storage, clock) =
+            (scripts.node.connectors.storage.clone(), Arc::clone(&scripts.node.clock));
+        let encrypt = async move { crate::secrets::encrypt_stored(&storage, &clock).await };
+        tokio::spawn(scripts.views.stopped.clone().run_until_cancelled_owned(encrypt));
         Ok(Self { coordinator, is_leader: scripts.views.stopped.clone(), scripts, ingest })
     }
 

@@ -1,9 +1,11 @@
-//! Runs CREATE SECRET, DROP SECRET and SHOW SECRETS.
+//! Runs CREATE SECRET, DROP SECRET and SHOW SECRETS, and encrypts the secrets when a term begins.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
-use rainstorm_engine::secret::SecretStore;
+use rainstorm_base::time::ClockRef;
+use rainstorm_engine::secret::{SecretKeys, SecretStore};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::statement::{CreateMode, SecretCommand};
@@ -11,6 +13,8 @@ use rainstorm_proto::client::execute_event::Event;
 
 use crate::events::{Events, Stop, send, show};
 
+/// The pause between two attempts to encrypt the secrets.
+const PAUSE: Duration = Duration::from_secs(1);
 /// The column of SHOW SECRETS.
 pub(crate) const NAME_COLUMN: &str = "name";
 
@@ -54,4 +58,24 @@ async fn create(
         return Ok(exists);
     }
     Err(Error::Invalid(format!("{exists}; change it with CREATE OR REPLACE SECRET")))
+}
+
+/// Encrypts the secrets that were stored without a key or with a former one, if this node has a key.
+pub(crate) async fn encrypt_stored(storage: &Storage, clock: &ClockRef) {
+    while !SecretKeys::installed().is_empty() {
+        match async { SecretStore::open(storage)?.encrypt_all().await }.await {
+            Ok(unreadable) => {
+                for error in &unreadable {
+                    tracing::error!(%error, "a secret cannot be read");
+                }
+                tracing::info!(
+                    unreadable = unreadable.len(),
+                    "the secrets are encrypted with the first key"
+                );
+                return;
+            }
+            Err(error) => tracing::warn!(%error, "the secrets cannot be encrypted yet"),
+        }
+        clock.sleep(PAUSE).await;
+    }
 }

@@ -64,6 +64,11 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::InvalidValue => INVALID_TEXT,
         SqlErrorCode::ReadOnly => "25006",
         SqlErrorCode::NoTransaction => "25P01",
+        SqlErrorCode::UnknownSchema => "3F000",
+        SqlErrorCode::UnknownRole => "42704",
+        SqlErrorCode::SchemaExists => "42P06",
+        SqlErrorCode::RoleExists => "42710",
+        SqlErrorCode::HasDependents => "2BP01",
         _ => "42000",
     }
 }

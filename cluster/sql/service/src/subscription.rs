@@ -14,6 +14,7 @@ use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot, net};
 use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Error, RowKind, row_kinds};
+use rainstorm_planner::catalog::Relation;
 use rainstorm_planner::script::Subscription;
 use rainstorm_timeline::{Definition, Follower, Timestamp};
 
@@ -90,9 +91,13 @@ impl Subscriber {
     /// Fails unless the catalog still serves the build.
     pub(crate) async fn check_served(&self, catalog: &SharedCatalog) -> Result<(), Stop> {
         let snapshot = catalog.snapshot().await?;
-        let view = snapshot.catalog.exact_table(&self.subscription.view.name);
-        let path = view.and_then(|view| view.options.get("path"));
-        if path.is_some_and(|path| path == self.relation.url()) {
+        let serves = |relation: &Relation| {
+            matches!(relation, Relation::Table(view) if view.is_materialized_view()
+                && view.options.get("path").is_some_and(|path| path == self.relation.url()))
+        };
+        let (catalog, name) = (&snapshot.catalog, &self.subscription.view.name);
+        // The view may have been renamed.
+        if catalog.relation(name).is_some_and(serves) || catalog.relations().any(serves) {
             Ok(())
         } else {
             Err(self.dropped())

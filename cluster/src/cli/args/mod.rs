@@ -55,6 +55,9 @@ pub(crate) struct Arguments {
     /// File with the cluster's secret key
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key_file: Option<PathBuf>,
+    /// File with the key that encrypts stored secrets
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) secrets_key_file: Option<PathBuf>,
     /// Let every account of this machine use the nodes that this command starts, and their files
     #[arg(long, global = true, value_parser = BoolishValueParser::new())]
     pub(crate) trust_local: bool,

@@ -239,6 +239,9 @@ fn spawn(
     if let Some(key) = &context.key {
         command.arg("--cluster-key-file").arg(key.file());
     }
+    if let Some(file) = &context.secrets_key_file {
+        command.arg("--secrets-key-file").arg(file);
+    }
     if context.access.local == LocalAccess::Everyone {
         command.arg("--trust-local");
     }

@@ -219,7 +219,7 @@ async fn a_large_transaction_commits_through_files() {
 
 #[tokio::test]
 async fn what_a_transaction_cannot_undo_or_see_is_refused_or_warned_of() {
-    let (_server, mut first, mut second) = bank().await;
+    let (_server, mut first, _) = bank().await;
     let replies = first.query(&format!("BEGIN; {}; ROLLBACK", stored("files", "id int"))).await;
     assert!(replies[2].starts_with("warning ROLLBACK does not undo CREATE"), "{replies:?}");
     for sql in [
@@ -230,10 +230,6 @@ async fn what_a_transaction_cannot_undo_or_see_is_refused_or_warned_of() {
         assert_eq!(first.state(&format!("BEGIN; {sql}")).await, "0A000", "{sql}");
         first.rows("ROLLBACK").await;
     }
-    first.rows("BEGIN; UPDATE accounts SET balance = 1").await;
-    second.rows("TRUNCATE accounts").await;
-    assert_eq!(first.query("COMMIT").await, ["error 40001", "ready I"]);
-    assert_eq!(first.rows(BALANCES).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -258,4 +254,21 @@ async fn a_transaction_does_not_continue_under_another_leader() {
     assert_eq!(committing.query("COMMIT").await, ["error 40001", "ready I"]);
     writing.rows("ROLLBACK; INSERT INTO t (n) VALUES (5)").await;
     assert_eq!(committing.rows("SELECT id > 3, n FROM t ORDER BY n").await, ["f|1", "t|5"]);
+}
+
+#[tokio::test]
+async fn truncate_and_drop_wait_for_the_locks_of_other_transactions() {
+    let (_server, mut first, mut second) = bank().await;
+    for (sql, tag) in
+        [("TRUNCATE accounts", "TRUNCATE TABLE"), ("DROP TABLE accounts PURGE", "DROP TABLE")]
+    {
+        first.rows("BEGIN; INSERT INTO accounts VALUES (7, 1)").await;
+        second.rows("SET lock_timeout = '50ms'").await;
+        assert_eq!(second.state(sql).await, "55P03");
+        second.rows("RESET lock_timeout").await;
+        start_waiting(&mut second, sql).await;
+        first.rows("COMMIT").await;
+        assert_eq!(second.replies().await, [tag, "ready I"]);
+    }
+    first.rows("BEGIN; INSERT INTO log VALUES (1, 1); DELETE FROM log; DROP TABLE log PURGE").await;
 }

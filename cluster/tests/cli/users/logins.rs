@@ -162,14 +162,14 @@ async fn passwords_are_neither_stored_nor_shown() {
 #[tokio::test]
 async fn nobody_logs_in_while_the_users_have_a_newer_format() {
     let cluster = with_users("").await;
-    fs::write(cluster.path("newer"), r#"{"version": 4}"#).unwrap();
+    fs::write(cluster.path("newer"), r#"{"version": 5}"#).unwrap();
     let ran = cluster.run(["fs", "put", "--force", "newer", "/catalog/_users"]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
     let cluster = restart(cluster).await;
     let error = error_of(connect(&config_of(&cluster, "ada")).await, "the login");
     assert_eq!(*error.code(), SqlState::CANNOT_CONNECT_NOW);
     let ran = cluster.run(["sql", "-c", "CREATE USER bo PASSWORD 'other'"]).await;
-    assert!(ran.stderr.contains("it has version 4 of the format 'users'"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("it has version 5 of the format 'users'"), "{}", ran.stderr);
 }
 
 /// Logs in over TLS, trusting only this certificate.

@@ -1,6 +1,7 @@
 //! Users, as PostgreSQL clients and the command line see them.
 
 mod command_line;
+mod grants;
 mod limits;
 mod logins;
 mod owners;

@@ -80,12 +80,14 @@ async fn call(channel: &Channel, path: &str, user: Option<&str>) -> Code {
 
 #[tokio::test]
 async fn every_method_is_closed_unless_it_is_meant_for_readers() {
-    let cluster = with_users("").await;
+    let cluster = with_users("CREATE USER nan PASSWORD 'nan-hunter2' ROLE none").await;
     let public = channel(&cluster.user_urls("m")[0]).await;
     for path in methods().iter().map(String::as_str).chain(ROUTES) {
         assert_eq!(call(&public, path, None).await, Code::Unauthenticated, "{path}");
         let expected = if FOR_READERS.contains(&path) { Code::Ok } else { Code::PermissionDenied };
         assert_eq!(call(&public, path, Some("rae")).await, expected, "{path}");
+        let expected = if path.ends_with("/ListJobs") { Code::PermissionDenied } else { expected };
+        assert_eq!(call(&public, path, Some("nan")).await, expected, "{path}");
     }
     // The port of the nodes takes no passwords.
     let Some([nodes, _]) = as_other_account(&cluster, LocalAccess::Owner).await else {

@@ -150,9 +150,9 @@ mod tests {
         let missing = "option 'key' refers to the secret 'a', which does not exist";
         assert_eq!(error("{{secret:a}}").await, missing);
         let (store, path) = storage.resolve("sdfs:///catalog/_secrets/a").unwrap();
-        store.put(&path, r#"{"version": 2}"#.into()).await.unwrap();
+        store.put(&path, r#"{"version": 3}"#.into()).await.unwrap();
         assert!(
-            error("{{secret:a}}").await.starts_with("cannot read secret 'a': it has version 2")
+            error("{{secret:a}}").await.starts_with("cannot read secret 'a': it has version 3")
         );
     }
 }

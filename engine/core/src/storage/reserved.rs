@@ -23,6 +23,7 @@ pub fn is_system_path(path: &Path) -> bool {
                         | "_dropped"
                         | "_http"
                         | "_leases"
+                        | "_pages"
                         | "_positions"
                         | "_purges"
                         | "_secrets"

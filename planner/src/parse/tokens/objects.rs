@@ -5,7 +5,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::is_word;
 
 /// The words that may precede the names, and those that may follow them.
-const BEFORE: [&str; 7] = ["TEMPORARY", "MATERIALIZED", "TABLE", "VIEW", "INDEX", "IF", "EXISTS"];
+const BEFORE: [&str; 9] =
+    ["TEMPORARY", "MATERIALIZED", "TABLE", "VIEW", "INDEX", "SCHEMA", "ROLE", "IF", "EXISTS"];
 const AFTER: [&str; 3] = ["CASCADE", "RESTRICT", "PURGE"];
 
 pub(in crate::parse) fn for_each_object(tokens: Vec<TokenWithSpan>) -> Vec<Vec<TokenWithSpan>> {

@@ -6,20 +6,22 @@ use sqlparser::tokenizer::TokenWithSpan;
 
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 
-const ONE_DATABASE: &str = "all definitions are in default_catalog.default_database";
+const ONE_DATABASE: &str = "there is one catalog; use CREATE SCHEMA, ALTER SCHEMA or DROP SCHEMA";
 const SQL_FUNCTIONS: &str = "functions are built in, or written in SQL with CREATE FUNCTION";
 const ON_OBJECTS: &[&str] = &["CREATE", "DROP", "ALTER", "DESCRIBE", "SHOW CREATE"];
 
 /// Statements, as verbs, the objects that follow each verb, and a hint. Longer verbs come first.
 const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
-    (ON_OBJECTS, &["CATALOG", "DATABASE", "SCHEMA"], ONE_DATABASE),
+    (ON_OBJECTS, &["CATALOG"], ONE_DATABASE),
+    (&["DESCRIBE", "SHOW CREATE"], &["DATABASE", "SCHEMA"], "use SHOW SCHEMAS"),
     (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE"], ""),
     (
         &["ALTER", "DESCRIBE", "SHOW CREATE"],
         &["INDEX"],
         "use CREATE INDEX, DROP INDEX or SHOW INDEXES",
     ),
-    (&["ALTER"], &["VIEW", "FUNCTION"], "use CREATE OR REPLACE"),
+    (&["ALTER"], &["FUNCTION"], "use CREATE OR REPLACE"),
+    (&["ALTER"], &["ROLE"], "use GRANT, REVOKE or ALTER USER"),
     (ON_OBJECTS, &["TRIGGER"], "use a materialized view, or SUBSCRIBE"),
     (&["REPLACE"], &["TABLE"], "use CREATE OR REPLACE TABLE"),
     (&["ANALYZE"], &["TABLE"], "the planner uses no statistics"),

@@ -9,6 +9,8 @@ mod flink_statements;
 mod hint;
 mod indexes;
 mod mutable;
+mod pages;
+mod schemas;
 mod timeline;
 
 use std::collections::BTreeMap;

@@ -335,21 +335,3 @@ fn the_freshness_goes_down_to_10_ms() {
     assert_eq!(record.settings["execution.checkpointing.interval"], "7 ms");
     assert!(plan(&mut Session::default(), &create("0.009")).is_err());
 }
-
-#[test]
-fn a_document_writer_follows_the_changes_of_views() {
-    let (mut session, mut writer) =
-        (session_with(TimelineUse::Reads, MANAGED), crate::DocumentWriter::default());
-    for change in ["SET", "CREATE INDEX ON sums (v)", "DROP MATERIALIZED VIEW total"] {
-        run(&mut session, change);
-        let text = writer.for_timeline(&session.catalog);
-        assert_eq!(text, crate::DocumentWriter::default().for_timeline(&session.catalog));
-        let loaded = planner().catalog(&text).unwrap();
-        assert_eq!(loaded.relations().count(), session.catalog.relations().count());
-        let sums = |catalog: &Catalog| {
-            let view = catalog.exact_table("sums").unwrap();
-            (view.indexes(), view.managed())
-        };
-        assert_eq!(sums(&loaded), sums(&session.catalog));
-    }
-}

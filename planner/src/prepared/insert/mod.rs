@@ -23,6 +23,7 @@ use sqlparser::ast::Ident;
 
 use self::parse::Literal;
 use super::{StatementText, Value};
+use crate::session::Session;
 use crate::statement::Insert;
 
 /// What INSERTs have in common if they differ only in their rows: the names of the table and the
@@ -31,9 +32,30 @@ use crate::statement::Insert;
 pub struct Shape(Vec<(String, Option<char>)>);
 
 impl Shape {
-    pub(crate) fn of(insert: &Insert) -> Self {
-        let names = std::iter::once(&insert.table).chain(&insert.columns);
-        Self(names.map(|name: &Ident| (name.value.clone(), name.quote_style)).collect())
+    pub(crate) fn of(table: &str, insert: &Insert) -> Self {
+        let columns =
+            insert.columns.iter().map(|name: &Ident| (name.value.clone(), name.quote_style));
+        Self([(table.to_owned(), None)].into_iter().chain(columns).collect())
+    }
+
+    /// Returns the name of its table.
+    #[must_use]
+    pub fn table(&self) -> &str {
+        &self.0[0].0
+    }
+
+    /// Returns the shape with the exact name of the table that it means in a session, unless that
+    /// depends on how the dialect treats case.
+    #[must_use]
+    pub fn resolved(&self, session: &Session, user: Option<&str>) -> Option<Self> {
+        let (name, quote) = &self.0[0];
+        let is_folded = session.settings.is_postgres() && quote.is_none();
+        if is_folded && name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return None;
+        }
+        let mut names = self.0.clone();
+        names[0] = (session.full_name(name, user)?.to_owned(), None);
+        Some(Self(names))
     }
 }
 

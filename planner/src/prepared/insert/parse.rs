@@ -24,8 +24,9 @@ pub(super) fn insert<'a>(
     parser.keyword(Keyword::INSERT)?;
     parser.keyword(Keyword::INTO)?;
     let mut names = vec![parser.name()?];
-    if names[0].0 == "public" && parser.accept(&Token::Period) {
-        names[0] = parser.name()?;
+    if parser.accept(&Token::Period) {
+        let (name, quote) = parser.name()?;
+        names[0] = (format!("{}.{name}", names[0].0), quote.and(names[0].1));
     }
     if parser.accept(&Token::LParen) {
         parser.list(&mut names, Parser::name)?;

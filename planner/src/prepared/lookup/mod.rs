@@ -2,7 +2,7 @@
 //! of its rows.
 //!
 //! ```text
-//! SELECT {* | column [AS name]}, … FROM relation [[AS] alias]
+//! SELECT {* | column [AS name]}, … FROM [schema.]relation [[AS] alias]
 //! [WHERE column = value [AND …] [LIMIT count]]
 //! ```
 //!
@@ -100,11 +100,18 @@ impl Lookup {
 }
 
 impl Shape {
+    /// Returns the name of its table or view, as written.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn relation(&self) -> &str {
+        &self.view
+    }
+
     /// Resolves its names. Returns `None` unless it compares nothing or exactly the key of an updating
     /// materialized view, and each name can have only one meaning.
     #[must_use]
     pub fn target(&self, session: &Session) -> Option<Target> {
-        let view = session.table(&self.view)?;
+        let view = session.table(session.full_name(&self.view, None)?)?;
         view.materialization()?.served?;
         let files = Some(view.served_files()).filter(|files| !files.primary_key.is_empty())?;
         let (columns, compared) = self.columns_in(view)?;
@@ -117,8 +124,8 @@ impl Shape {
     /// exactly the key or an index of a managed relation, or nothing of one that has a key.
     #[doc(hidden)]
     #[must_use]
-    pub fn access_path(&self, session: &Session) -> Option<AccessPath> {
-        let table = session.table(&self.view)?;
+    pub fn access_path(&self, session: &Session, user: Option<&str>) -> Option<AccessPath> {
+        let table = session.table(session.full_name(&self.view, user)?)?;
         let (columns, compared) = self.columns_in(table)?;
         let relation = table.managed().filter(|relation| !relation.is_log)?;
         let stored = |columns: Vec<usize>| {

@@ -14,9 +14,11 @@ pub(super) fn lookup(tokens: &[&Token], parameters: &[Value]) -> Option<Lookup> 
         selected.push(parser.item()?);
     }
     parser.keyword(Keyword::FROM)?;
-    let view = parser.name()?;
+    let first = parser.name()?;
+    let second = parser.token(&Token::Period).map_or(Some(None), |()| parser.name().map(Some))?;
+    let view = second.map_or_else(|| first.to_owned(), |name| format!("{first}.{name}"));
     let _optional = parser.keyword(Keyword::AS);
-    let visible = parser.name().unwrap_or(view);
+    let visible = parser.name().or(second).unwrap_or(first);
     let (mut compared, mut values) = (Vec::new(), Vec::new());
     while parser.keyword(if compared.is_empty() { Keyword::WHERE } else { Keyword::AND }).is_some()
     {
@@ -34,7 +36,7 @@ pub(super) fn lookup(tokens: &[&Token], parameters: &[Value]) -> Option<Lookup> 
     if qualifier.is_some_and(|name| !name.eq_ignore_ascii_case(visible)) {
         return None;
     }
-    let (view, qualifier) = (view.to_owned(), qualifier.map(str::to_owned));
+    let qualifier = qualifier.map(str::to_owned);
     Some(Lookup { shape: Shape { selected, view, qualifier, compared }, values, limit })
 }
 

@@ -270,7 +270,9 @@ fn check_conflict(
     let same = |column: &Ident, known: &String| column.value.eq_ignore_ascii_case(known);
     let is_key = columns.iter().all(|column| key.iter().any(|known| same(column, known)))
         && key.iter().all(|known| columns.iter().any(|column| same(column, known)));
-    let is_named = constraint.as_ref().is_none_or(|it| same(it, &format!("{name}_pkey")));
+    let is_named = constraint
+        .as_ref()
+        .is_none_or(|it| same(it, &format!("{}_pkey", crate::catalog::short_name(name))));
     if is_named && (columns.is_empty() || is_key) {
         return Ok(());
     }

@@ -187,7 +187,12 @@ pub(super) fn values_plan(
         })
     });
     let (columns, zone) = (columns.collect::<Option<_>>()?, context.semantics().zone);
-    Some(Arc::new(ValuesPlan { shape: Shape::of(insert), width: names.len(), columns, zone }))
+    Some(Arc::new(ValuesPlan {
+        shape: Shape::of(&table.name, insert),
+        width: names.len(),
+        columns,
+        zone,
+    }))
 }
 
 /// Checks that a resolved expression can be assigned to a column.

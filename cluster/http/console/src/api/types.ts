@@ -11,7 +11,7 @@ export interface ErrorBody {
 }
 export interface Session {
   user: string | null;
-  role: "reader" | "writer" | "admin";
+  role: "none" | "reader" | "writer" | "admin";
   version: string;
 }
 export interface Column {

@@ -24,8 +24,10 @@ interface View {
   error: string | null;
 }
 
-const RELATIONS = `SELECT name, kind, connector, comment, definition, depends_on
-  FROM rainstorm.relations WHERE schema_name = 'public' ORDER BY name`;
+const RELATIONS = `SELECT
+    CASE schema_name WHEN 'public' THEN name ELSE schema_name || '.' || name END AS name,
+    kind, connector, comment, definition, depends_on
+  FROM rainstorm.relations WHERE kind <> 'system view' ORDER BY 1`;
 
 export function TablesPage({ selected }: { selected: string | null }): JSX.Element {
   const relations = usePoll((signal) => query<Relation>(RELATIONS, { signal }), [], {

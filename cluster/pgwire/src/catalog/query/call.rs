@@ -15,7 +15,7 @@ use super::expression::{self, array_of, bind_all};
 use super::operator;
 use super::scope::{Expr, Extra, Fold, Order, Scope, parts, unify, values};
 
-const AGGREGATES: [&str; 8] =
+pub(super) const AGGREGATES: [&str; 8] =
     ["count", "sum", "min", "max", "bool_and", "bool_or", "array_agg", "string_agg"];
 /// The functions that return a set of rows.
 pub(super) const SETS: [&str; 4] =
@@ -138,7 +138,27 @@ pub(super) fn scalar(name: &str, arguments: Vec<Expr>, context: &Context) -> Res
                 },
             )
         }
-        // SQLAlchemy calls it only for identity columns and collations, which no table has.
+        ("array_remove", [all, removed]) if all.kind.is_array() => {
+            let (all, removed) =
+                (all.clone(), removed.clone().coerce(all.kind.base.single(), context)?);
+            Expr::new(all.kind, move |env| {
+                let (all, removed) = (all.value(env)?, removed.value(env)?);
+                let kept = all.elements().iter().filter(|it| **it != removed).cloned();
+                Ok((!all.is_null()).then(|| kept.collect::<Datum>()).into())
+            })
+        }
+        // These take names or ids.
+        (_, [_, ..]) if functions::takes_any_as_text(name) => {
+            let mut all = arguments
+                .into_iter()
+                .map(|it| it.cast(TEXT, context))
+                .collect::<Result<Vec<_>>>()?;
+            if name.starts_with("has_") && all.len() == 2 {
+                all.insert(0, Expr::constant(TEXT, context.user.as_str().into()));
+            }
+            declared(name, all, context)?
+        }
+        // SQLAlchemy calls it only for identity columns and collations, which `pg_attribute` does not show.
         ("json_build_object", _) => Expr::new(TEXT, |_| Err(unsupported("json_build_object()"))),
         _ => declared(name, arguments, context)?,
     })

@@ -116,6 +116,13 @@ fn predicate(ast: &Ast, scope: &Scope<'_>) -> Result<Expr> {
         Ast::IsNotTrue(it) => (is(bind_as(it, BOOL, scope)?, true.into()), true),
         Ast::IsFalse(it) => (is(bind_as(it, BOOL, scope)?, false.into()), false),
         Ast::IsNotFalse(it) => (is(bind_as(it, BOOL, scope)?, false.into()), true),
+        Ast::IsDistinctFrom(left, right) | Ast::IsNotDistinctFrom(left, right) => {
+            let (_, sides) = unify(bind_all([&**left, &**right], scope)?, context)?;
+            let is_same = Expr::new(BOOL, move |env| {
+                Ok((sides[0].value(env)? == sides[1].value(env)?).into())
+            });
+            (is_same, matches!(ast, Ast::IsDistinctFrom(..)))
+        }
         Ast::InList { expr, list, negated } => {
             let (kind, mut all) =
                 unify(bind_all([&**expr].into_iter().chain(list), scope)?, context)?;
@@ -214,6 +221,20 @@ fn access(root: &Ast, chain: &[AccessExpr], scope: &Scope<'_>) -> Result<Expr> {
         _ => (bind(root, scope)?, chain),
     };
     for step in chain {
+        if let (TEXT, AccessExpr::Subscript(Subscript::Index { index })) = (value.kind, step) {
+            // The characters of a `name` are numbered from 0.
+            value =
+                Expr::strict(TEXT, [value, bind_as(index, INT8, scope)?], |[name, index], _| {
+                    let index = index.int().and_then(|it| usize::try_from(it).ok());
+                    Ok(name
+                        .text()
+                        .zip(index)
+                        .and_then(|it| it.0.chars().nth(it.1))
+                        .map(String::from)
+                        .into())
+                });
+            continue;
+        }
         let Kind { base, .. } = value.kind;
         let (kind, index, first) = match step {
             AccessExpr::Subscript(Subscript::Index { index }) if value.kind.is_array() => {

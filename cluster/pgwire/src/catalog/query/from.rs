@@ -11,8 +11,9 @@ use sqlparser::ast::{
 };
 
 use super::super::context::Context;
-use super::super::datum::{BOOL, Datum, Row};
+use super::super::datum::{BOOL, Datum, INT8, Row, TEXT};
 use super::super::error::{exceeded, invalid, unsupported};
+use super::super::objects::RESERVED;
 use super::super::{rows, tables};
 use super::expression::{bind, bind_all, bind_as};
 use super::scope::{
@@ -294,7 +295,9 @@ fn bind_factor(factor: &TableFactor, scope: &Scope<'_>) -> Result<(String, Relat
     };
     let Some(alias) = alias else { return Ok((name, relation)) };
     // The alias of a function also names its column.
-    if !matches!(factor, TableFactor::Derived { .. } | TableFactor::Table { args: None, .. }) {
+    let is_table =
+        matches!(factor, TableFactor::Derived { .. } | TableFactor::Table { args: None, .. });
+    if !is_table && relation.columns.len() == 1 {
         relation.columns[0].name = folded(&alias.name);
     }
     for (column, renamed) in relation.columns.iter_mut().zip(&alias.columns) {
@@ -305,7 +308,7 @@ fn bind_factor(factor: &TableFactor, scope: &Scope<'_>) -> Result<(String, Relat
 
 fn table(schema: &str, name: &str, context: &Context) -> Result<Relation> {
     let wanted = if schema.is_empty() { tables::PG_CATALOG } else { schema };
-    let table = tables::ALL.iter().find(|it| it.schema == wanted && it.name == name);
+    let table = tables::all().find(|it| it.schema == wanted && it.name == name);
     let table = table.ok_or_else(|| {
         let name = if schema.is_empty() { name.to_owned() } else { format!("{schema}.{name}") };
         invalid(
@@ -314,12 +317,27 @@ fn table(schema: &str, name: &str, context: &Context) -> Result<Relation> {
         )
         .with_hint("a query that names pg_catalog or information_schema can read only their tables")
     })?;
-    let columns = table.columns().map(|(name, kind, _)| Column { name: name.to_owned(), kind });
+    let columns =
+        table.columns().map(|(name, kind, _)| (name, kind)).chain([(tables::TABLE_OID, INT8)]);
+    let columns = columns.map(|(name, kind)| Column { name: name.to_owned(), kind });
     let rows = context.rows(table.name, || rows::of_table(table, context))?;
     Ok(Relation::new(columns.collect(), move |_| Ok(rows.to_vec())))
 }
 
 fn function(name: &str, arguments: Vec<Expr>, scope: &Scope<'_>) -> Result<Relation> {
+    // No object has options, and drivers only add the keywords to those that they know.
+    for (function, columns) in [
+        ("pg_options_to_table", &["option_name", "option_value"][..]),
+        ("pg_get_keywords", &["word", "catcode"]),
+    ] {
+        if name == function {
+            let columns =
+                columns.iter().map(|name| Column { name: (*name).to_owned(), kind: TEXT });
+            let words = RESERVED.split(' ').filter(move |_| function == "pg_get_keywords");
+            let rows: Vec<_> = words.map(|word| Row::from([word.into(), "R".into()])).collect();
+            return Ok(Relation::new(columns.collect(), move |_| Ok(rows.clone())));
+        }
+    }
     let is_set = call::SETS.contains(&name);
     let bind = if is_set { call::set } else { call::scalar };
     let value = bind(name, arguments, scope.context)?;

@@ -44,6 +44,11 @@ const TOKENS_MAX: usize = 50_000;
 /// PostgreSQL's limit on the columns of a result.
 const COLUMNS_MAX: usize = 1664;
 
+/// Returns whether a function is an aggregate or returns a set.
+pub(super) fn is_special(function: &str) -> bool {
+    call::AGGREGATES.contains(&function) || call::SETS.contains(&function)
+}
+
 /// Returns a query's columns, as a batch without rows.
 pub(super) fn describe(text: &str, context: &Context) -> Result<RecordBatch> {
     let relation = select::bind(&*parse(text)?, &Scope::root(context))?;

@@ -11,6 +11,7 @@ use sqlparser::ast::{
 
 use super::super::datum::{BOOL, Datum, INT8, Row};
 use super::super::error::{bad_data, invalid, unsupported};
+use super::super::tables::TABLE_OID;
 use super::expression::{self, bind_all, bind_as, name_of};
 use super::from::Sources;
 use super::scope::{
@@ -287,7 +288,8 @@ fn group_keys(body: &Select, scope: &Scope<'_>) -> Result<Vec<Ast>> {
 fn projection(items: &[SelectItem], scope: &Scope<'_>) -> Result<(Vec<Column>, Vec<Expr>)> {
     let all_of = |qualifier: Option<&str>| {
         let named = |place| (scope.at(place).name.clone(), scope.read(0, place));
-        let all: Vec<_> = scope.places(qualifier).map(named).collect();
+        let all: Vec<_> =
+            scope.places(qualifier).map(named).filter(|it| it.0 != TABLE_OID).collect();
         scope.context.hold(all.iter().map(|it| it.0.len() + 2 * size_of::<Expr>()).sum())?;
         let name = qualifier.map_or("*".to_owned(), |name| format!("{name}.*"));
         if all.is_empty() { Err(no_column(&name)) } else { Ok(all) }

@@ -21,8 +21,9 @@ use rainstorm_engine::connector::http::{
 use rainstorm_engine::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_master::registry::jobs::Jobs;
-use rainstorm_planner::catalog::{Namespace, Relation, TableDefinition};
-use rainstorm_planner::user::{Role, name_of};
+use rainstorm_planner::Needs;
+use rainstorm_planner::catalog::{Privilege, Relation, TableDefinition};
+use rainstorm_planner::user::name_of;
 use rainstorm_proto::session::append_reply::Refusal;
 use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat as WireFormat};
 use rainstorm_timeline::Opener;
@@ -152,19 +153,21 @@ impl Ingest {
     ) -> Result<Arc<TableDefinition>, Refused> {
         let AppendRequest { table: name, user, .. } = request;
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let Some(Relation::Table(table)) = catalog.relation(name) else {
+        let Some(Relation::Table(table)) =
+            catalog.relation(name).or_else(|| catalog.relation(name.strip_prefix("public.")?))
+        else {
             return Err(refused(Refusal::UnknownTable, format!("there is no table '{name}'")));
         };
         let Some(user) = user else { return Ok(Arc::clone(table)) };
-        let is_owner = catalog.owner(Namespace::Relation, &table.name) == Some(user);
-        let reason = match self.planner.users.role_of(user).await? {
-            Some(Role::Admin) => return Ok(Arc::clone(table)),
-            Some(Role::Writer) if is_owner => return Ok(Arc::clone(table)),
-            Some(Role::Writer) => format!("does not own '{}'", table.name),
-            Some(Role::Reader) => "is a reader".to_owned(),
-            None => "has been dropped".to_owned(),
+        let (accounts, needs) = (self.planner.users.for_planner().await?, Needs::default());
+        needs.add(catalog, &table.name, Privilege::Insert);
+        let message = match needs.check(user, catalog, &accounts) {
+            _ if accounts.role(user).is_none() => {
+                format!("permission denied: user '{}' has been dropped", name_of(user))
+            }
+            Ok(()) => return Ok(Arc::clone(table)),
+            Err(denied) => denied.message,
         };
-        let message = format!("permission denied: user '{}' {reason}", name_of(user));
         Err(refused(Refusal::Denied, message))
     }
 

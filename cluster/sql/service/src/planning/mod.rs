@@ -21,14 +21,14 @@ use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
-use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
 use rainstorm_planner::transaction::{SETTING_PREFIX, TransactionLimits};
-use rainstorm_planner::user::User;
+use rainstorm_planner::user::{USER, User};
+use rainstorm_planner::{Accounts, Needs, Planner};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
@@ -62,6 +62,9 @@ pub(crate) struct Planned {
     pub(crate) steps: Vec<Step>,
     /// Its user, unless it has the rights of the cluster key.
     pub(crate) user: Option<User>,
+    /// The users that it knows, and the privileges that it relies on.
+    pub(crate) accounts: Accounts,
+    pub(crate) needs: Needs,
     /// The `statement-timeout` of each step.
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The semantics of each of its jobs.
@@ -224,7 +227,8 @@ impl ScriptPlanner {
         let request = &*self.users.with_role(request, false).await?;
         let own = self.sessions.get(&request.session).unwrap_or_default();
         let session = session_of(&*self.catalog.snapshot().await?, &own);
-        let (planner, script) = (self.planner.clone(), script_of(request));
+        let planner = self.planner.with_accounts(&self.accounts(request).await?, &Needs::default());
+        let script = script_of(request);
         let inference = FileInference::new(self.storage.clone(), InferredTables::default());
         let (runtime, stopped) = (Handle::current(), CancellationToken::new());
         let _stop = stopped.clone().drop_guard();
@@ -273,6 +277,17 @@ impl ScriptPlanner {
         Ok(true)
     }
 
+    /// Returns the users that a script may name. One with the rights of the cluster key also runs while
+    /// they cannot be read, and needs them only if it can change the catalog.
+    async fn accounts(&self, request: &ExecuteRequest) -> Result<Accounts, Stop> {
+        let accounts = match (request.variables.contains_key(USER), request.session.is_empty()) {
+            (true, _) => self.users.for_planner().await?,
+            (false, false) => self.users.for_planner().await.unwrap_or_default(),
+            (false, true) => self.users.if_cached(),
+        };
+        Ok(accounts.for_script())
+    }
+
     /// Returns how far a script may rely on the timeline. The job of a view that release 0.2 has
     /// built keeps its plan.
     async fn timeline_use(&self, request: &ExecuteRequest) -> TimelineUse {
@@ -315,7 +330,8 @@ impl ScriptPlanner {
         let (settings, slots) = (changed(&session), self.workers.total_slots().max(1));
         let is_implied = default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
-        let (planner, script) = (self.planner.clone(), script_of(request));
+        let (accounts, needs) = (self.accounts(request).await?, Needs::default());
+        let (planner, script) = (self.planner.with_accounts(&accounts, &needs), script_of(request));
         let user = User::of(&script.variables);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, mut steps) = planned.await?;
@@ -345,12 +361,14 @@ impl ScriptPlanner {
             by_slots,
             adapts: session.settings.adapts(),
         });
-        let catalog = session.catalog.inherited_in_use().to_script();
+        let catalog = session.catalog.inherited_in_use().to_definitions();
         Ok(Planned {
             definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,
             base: None,
             user,
+            accounts,
+            needs,
             steps,
             timeouts,
             semantics,

@@ -1,21 +1,25 @@
-//! Checks the owners of jobs, which the planner does not know, and logs DDL with its user.
+//! Checks what the planner cannot: the owners of jobs, and privileges that are lost later. Also logs
+//! DDL with its user.
 
 use std::collections::BTreeSet;
 
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_engine::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
-use rainstorm_planner::catalog::{Change, Namespace};
+use rainstorm_planner::Needs;
+use rainstorm_planner::catalog::{Change, Difference, Namespace};
+use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Job};
 
-use super::Scripts;
+use super::{ScriptRun, Scripts};
 use crate::events::Stop;
 use crate::job_names;
-use crate::planning::Planned;
 use crate::planning::VIEW_VARIABLE;
+use crate::planning::{Planned, ScriptPlanner};
 use crate::users::{check_owner, denied, logged_name};
 
 impl Scripts {
@@ -25,11 +29,22 @@ impl Scripts {
         &self,
         request: &ExecuteRequest,
         planned: &Planned,
+        is_resumed: bool,
     ) -> Result<(), Stop> {
         let manages_users = |it: &Step| matches!(it, Step::User(it) if *it != UserCommand::Show);
         if request.detached && planned.steps.iter().any(manages_users) {
             let message = "a submitted script cannot manage users, because its text is stored; use \
                            `rainstorm sql` or `rainstorm run`";
+            return Err(Error::Invalid(message.to_owned()).into());
+        }
+        let creates_secret = |it: &Step| matches!(it, Step::Secret(SecretCommand::Create { .. }));
+        if request.detached
+            && !is_resumed
+            && !SecretKeys::installed().is_empty()
+            && planned.steps.iter().any(creates_secret)
+        {
+            let message = "a submitted script cannot create a secret, because its text is stored \
+                           without encryption; use `rainstorm sql` or `rainstorm run`";
             return Err(Error::Invalid(message.to_owned()).into());
         }
         if request.variables.contains_key(RESTRICTED) && planned.steps.iter().any(changes_logins) {
@@ -112,6 +127,40 @@ impl Scripts {
     }
 }
 
+impl ScriptRun {
+    /// Runs the steps of a script until its user loses a privilege that they need.
+    pub(super) async fn while_permitted(
+        &self,
+        needs: &Needs,
+        steps: impl Future<Output = Result<(), Stop>>,
+    ) -> Result<(), Stop> {
+        let Some(user) = self.user.as_ref().filter(|_| !needs.is_empty()) else {
+            return steps.await;
+        };
+        let ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
+        let mut changes = catalog.changes();
+        let revoked = async {
+            loop {
+                let changed_users = users.changed();
+                let (snapshot, accounts) = (catalog.snapshot().await?, users.for_planner().await?);
+                if let Err(error) = needs.check(&user.identity, &snapshot.catalog, &accounts) {
+                    return Err(SqlErrors::from(SqlError { line: 0, ..error }).into());
+                }
+                tokio::select! {
+                    _ = changes.changed() => {}
+                    () = changed_users => {}
+                }
+            }
+        };
+        // The privileges are checked before any further row is sent.
+        tokio::select! {
+            biased;
+            revoked = Box::pin(revoked) => revoked,
+            ended = steps => ended,
+        }
+    }
+}
+
 fn has_run(record: &JobRecord) -> bool {
     record.submission.is_some() || record.last_run.is_some()
 }
@@ -129,13 +178,16 @@ fn changes_logins(step: &Step) -> bool {
 /// Logs what a script has changed in the shared catalog, and the other DDL that it is about to run.
 /// The SQL is left out, because it may have passwords.
 pub(super) fn log_ddl(planned: &Planned) {
-    let defined = planned.catalog_changes().into_iter().map(|(namespace, name, change)| {
-        let kind = if namespace == Namespace::Function { "function" } else { "relation" };
-        match change {
-            Change::Created => format!("{kind} {name} created"),
-            Change::Altered => format!("{kind} {name} altered"),
-            Change::Dropped => format!("{kind} {name} dropped"),
-        }
+    let before = planned.shared_catalog().map(|shared| &shared.catalog);
+    let differences = before.into_iter().flat_map(|it| planned.catalog().differences_since(it));
+    let defined = differences.map(|Difference { namespace, name, change, .. }| {
+        let verb = match change {
+            Some(Change::Created) => "created",
+            Some(Change::Altered) => "altered",
+            Some(Change::Dropped) => "dropped",
+            None => "has other grants or another owner",
+        };
+        format!("{} {name} {verb}", namespace.name())
     });
     let requested = planned.steps.iter().filter_map(|step| {
         Some(match step {

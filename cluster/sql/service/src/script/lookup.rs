@@ -1,7 +1,7 @@
 //! Answers a lookup from the keyed store: the rows with one value of a key or an index, or all rows.
 //!
 //! The first lookup of a shape in a session is planned like any query, which checks it and names its
-//! columns. That result is kept until the catalog or the session changes.
+//! columns. That result is kept until its relation, its user's privileges or the session change.
 
 use std::num::NonZero;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,18 +24,18 @@ use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::lookup::{AccessPath, KeyValue, Lookup, Shape};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::settings::ReadSettings;
-use rainstorm_planner::user::{USER, User};
+use rainstorm_planner::user::{USER, User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
 use rainstorm_timeline::{Probe, Timeline};
 
 use super::Scripts;
+use super::basis::Basis;
 use super::reading::Reader;
 use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::key_order::sorted_if_few;
 use crate::planning::session_of;
-use crate::session::catalog::Snapshot;
 use crate::session::floors::Floor;
 use crate::session::state::SessionState;
 use crate::statements::{LISTING_DELAY, Listing};
@@ -55,7 +55,7 @@ impl Default for LookupPlans {
 
 struct LookupPlan {
     /// What it was planned against.
-    catalog: Weak<Snapshot>,
+    basis: Basis,
     session: Weak<SessionState>,
     timeline: Arc<Timeline>,
     path: AccessPath,
@@ -156,14 +156,8 @@ impl Scripts {
         shape: Shape,
     ) -> Option<Arc<LookupPlan>> {
         let plan = lock(&self.lookups.0).get(&(session.to_owned(), shape)).cloned()?;
-        // Every role may read every table and view.
-        if let Some(user) = user {
-            self.planner.users.role_of(user).await.ok()??;
-        }
-        let (catalog, session) =
-            (self.planner.catalog.snapshot().await.ok()?, self.planner.sessions.get(session)?);
-        let is_current = plan.catalog.as_ptr() == Arc::as_ptr(&catalog)
-            && plan.session.as_ptr() == Arc::as_ptr(&session);
+        let is_current = plan.session.as_ptr() == Arc::as_ptr(&self.planner.sessions.get(session)?)
+            && plan.basis.holds(user, &self.planner).await;
         is_current.then_some(plan)
     }
 
@@ -172,7 +166,8 @@ impl Scripts {
         let catalog = self.planner.catalog.snapshot().await.ok()?;
         let session = self.planner.sessions.get(&request.session)?;
         session.settings.transaction().is_none().then_some(())?;
-        let path = shape.access_path(&session_of(&catalog, &session))?;
+        let name = request.variables.get(USER).map(|identity| name_of(identity));
+        let path = shape.access_path(&session_of(&catalog, &session), name)?;
         let timeline = self.runner.timeline().timeline().await.ok()??;
         let user = self.planner.users.sender_of(request).await.ok()?;
         let _permit = self.statements.plannings.admit(user.as_ref()).ok()?;
@@ -180,17 +175,20 @@ impl Scripts {
         planned.shared_catalog().filter(|used| Arc::ptr_eq(used, &catalog))?;
         let [Step::Batch { query, .. }] = &planned.steps[..] else { return None };
         let [scan] = <[_; 1]>::try_from(tables_of(query)).ok()?;
-        ManagedScan::of(&scan.options).ok()?.filter(|mark| mark.reads == Reads::Rows)?;
+        ManagedScan::of(&scan.options).ok()?.filter(|mark| {
+            mark.reads == Reads::Rows && mark.relation.url() == path.relation.url()
+        })?;
         let fields = query.plan.schema().fields();
         let stored = path.columns.iter().map(|it| path.relation.schema.field(*it).data_type());
         if !fields.iter().map(|field| field.data_type()).eq(stored) {
             return None;
         }
+        let lineage = Lineage::of(&catalog.catalog, path.view.as_deref().unwrap_or_default());
         let plan = Arc::new(LookupPlan {
-            catalog: Arc::downgrade(&catalog),
+            basis: Basis::of(&planned, lineage.names().chain([shape.relation()]))?,
             session: Arc::downgrade(&session),
             timeline,
-            lineage: Lineage::of(&catalog.catalog, path.view.as_deref().unwrap_or_default()),
+            lineage,
             path,
             schema: Arc::new(Schema::new(fields.clone())),
             zone: *planned.zones.first()?,

@@ -17,6 +17,7 @@
 mod access;
 pub(crate) mod admission;
 pub(crate) mod background;
+mod basis;
 pub(crate) mod conclusion;
 mod copy;
 mod describe;
@@ -58,6 +59,7 @@ use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
+use rainstorm_planner::Accounts;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::user::{USER, User};
@@ -181,7 +183,8 @@ impl Scripts {
             return script.detach(&request, steps, events).await.map(|()| Timestamp::default());
         }
         let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
-        let ended = script.steps(steps, events).await;
+        let ended =
+            script.while_permitted(&planned.needs, script.steps(steps, events).boxed()).await;
         script.leave_transaction(&request, ends, &ended);
         if ended.is_err() {
             script.scripts.warn_of_unpurged(&purges, events).await;
@@ -196,6 +199,7 @@ pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
     user: Option<User>,
+    accounts: Accounts,
     /// The user under which its jobs are listed. Unlike `user`, a resumed script keeps it.
     started_by: Option<String>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
@@ -283,6 +287,7 @@ impl ScriptRun {
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
             user: planned.user.clone(),
+            accounts: planned.accounts.clone(),
             started_by: None,
             named,
             given_name,

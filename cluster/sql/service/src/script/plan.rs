@@ -35,18 +35,24 @@ impl Scripts {
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
         let name = given.or_else(|| request.settings.get(JOB_NAME)).map(String::as_str);
         let rows_out = &AtomicU64::new(0);
+        let (state, delay, user) =
+            (JobState::Created, LISTING_DELAY, user.as_ref().map(User::name));
+        let listing = || Listing { name, user, state, delay, rows_out };
         loop {
             let planning = Box::pin(self.planner.plan(request, resumed));
             let planned = if resumed.is_some() {
                 planning.await?
             } else {
-                let (state, delay) = (JobState::Created, LISTING_DELAY);
-                let user = user.as_ref().map(User::name);
-                let listing = Listing { name, user, state, delay, rows_out };
-                self.statements.supervise(listing, events, planning).await?
+                self.statements.supervise(listing(), events, planning).await?
             };
             transaction.admit(&planned.steps)?;
-            self.authorize(request, &planned).await?;
+            self.authorize(request, &planned, resumed.is_some()).await?;
+            if let Some(wait) = self.removal_wait(&planned, transaction) {
+                let timeout = planned.timeouts.first().copied().flatten();
+                let wait = self.statements.with_timeout(timeout, Box::pin(wait));
+                Box::pin(self.statements.supervise(listing(), events, wait)).await?;
+                continue;
+            }
             let steps = if resumed.is_none() { &planned.steps[..] } else { &[] };
             Box::pin(self.check_first_changes(&planned)).await?;
             let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;

@@ -108,7 +108,8 @@ impl Execution {
     }
 
     /// Adds warnings before its output.
-    pub(super) fn after_warnings(mut self, warnings: Vec<String>) -> Self {
+    #[must_use]
+    pub fn after_warnings(mut self, warnings: Vec<String>) -> Self {
         for warning in warnings.into_iter().rev() {
             self.ready.push_front(Output::Warning(warning));
         }

@@ -47,6 +47,8 @@ pub(super) const LEADER_INTERVAL: Duration = Duration::from_millis(100);
 const JOB_ID: &str = "job_id";
 /// The setting that has the dialect.
 pub const DIALECT: &str = "table.sql-dialect";
+/// The setting that has the search path.
+pub const SEARCH_PATH: &str = "search_path";
 /// The longest INSERT whose values are converted on the thread of its connection.
 const INSERT_BYTES_MAX: usize = 1 << 20;
 
@@ -350,7 +352,10 @@ impl Session {
     fn own_script(&self, text: &str) -> ExecuteRequest {
         let (mut settings, mut head) =
             (self.saved.settings.clone(), self.saved.temporary_objects.clone());
-        // The definitions of those objects are not in PostgreSQL's dialect.
+        // The definitions of those objects use neither the search path nor PostgreSQL's dialect.
+        if let Some(path) = settings.remove(SEARCH_PATH) {
+            head = format!("{head}\nSET '{SEARCH_PATH}' = '{}';", path.replace('\'', "''"));
+        }
         if self.is_postgres() {
             settings.remove(DIALECT);
             head = format!("{head}\nSET '{DIALECT}' = 'postgres';");

@@ -24,13 +24,16 @@ pub(super) fn is_constant(statement: &StatementText) -> bool {
 pub(super) fn may_change_session(statement: &StatementText) -> bool {
     use Keyword::{
         ABORT, ALTER, BEGIN, COMMIT, CREATE, DROP, END, MATERIALIZED, RESET, ROLLBACK, SET, START,
-        STATEMENT, TABLE,
+        STATEMENT, TABLE, USE,
     };
     match (statement.keyword(0), statement.keyword(1)) {
-        (CREATE | ALTER, MATERIALIZED) | (BEGIN, STATEMENT) => false,
+        (ALTER, MATERIALIZED) => {
+            has_keyword(statement, Keyword::RENAME) || has_keyword(statement, SET)
+        }
+        (CREATE, MATERIALIZED) | (BEGIN, STATEMENT) => false,
         (BEGIN | START | COMMIT | END | ROLLBACK | ABORT, _) => true,
         (CREATE, TABLE) => !may_be_unbounded(statement),
-        (first, _) => matches!(first, SET | RESET | CREATE | DROP | ALTER),
+        (first, _) => matches!(first, SET | RESET | USE | CREATE | DROP | ALTER),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The shared catalog: one object in SDFS, cached by the leader.
+//! The shared catalog: a head and its pages in SDFS, cached by the leader.
 //!
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
@@ -7,13 +7,15 @@
 
 use std::sync::{Arc, Mutex};
 
+use futures::future::try_join_all;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutResult, UpdateVersion};
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
-use rainstorm_planner::{DocumentWriter, Planner};
+use rainstorm_planner::error::SqlErrors;
+use rainstorm_planner::{CatalogFiles, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::Opener;
 use tokio::sync::watch;
@@ -22,6 +24,7 @@ use super::dropped::{Dropped, names_in};
 use crate::planning_threads;
 
 const PATH: &str = "catalog/default";
+const PAGES: &str = "catalog/_pages";
 
 /// One version of the catalog.
 #[derive(Debug, Default)]
@@ -31,6 +34,7 @@ pub(crate) struct Snapshot {
     version: Option<UpdateVersion>,
     /// Whether it is stored in the format that release 0.2 refuses because of the timeline.
     is_for_timeline: bool,
+    stored: StoredCatalog,
     dropped: Dropped,
 }
 
@@ -44,7 +48,7 @@ impl Snapshot {
     /// Returns whether no definition, readable or not, has the view with this id or the log with this
     /// URL.
     pub(crate) fn lacks(&self, name: &str) -> bool {
-        !names_in(&self.catalog).contains(name)
+        !names_in(&self.catalog, self.catalog.relations()).contains(name)
     }
 }
 
@@ -55,7 +59,6 @@ pub(crate) struct SharedCatalog {
     planner: Planner,
     /// `None` outside a running cluster.
     timeline: Option<Arc<Opener>>,
-    writer: Arc<Mutex<DocumentWriter>>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -68,7 +71,6 @@ impl SharedCatalog {
             store,
             planner,
             timeline: None,
-            writer: Arc::default(),
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
@@ -134,31 +136,33 @@ impl SharedCatalog {
         if !is_for_timeline {
             check_readable_by_0_2(catalog, &changes)?;
         }
-        let (stored, writer) = (catalog.clone(), Arc::clone(&self.writer));
+        let (before, after) = (Arc::clone(base), catalog.clone());
         let encode = move || {
+            let (stored, mut files) = before.stored.next(&before.catalog, &after);
             if is_for_timeline {
-                lock(&writer).for_timeline(&stored)
-            } else {
-                stored.to_document_for_0_2()
+                return (stored, files);
             }
+            (files.head, files.pages) = (after.to_document_for_0_2(), Vec::new());
+            (StoredCatalog::without_pages(&after), files)
         };
-        let body = planning_threads::on_thread(encode).await?.into();
+        let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
         }
-        let dropped = base.dropped.record((&base.catalog, catalog), &*self.store).await?;
-        let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
-        let path = Path::from(PATH);
-        let put = self.store.put_opts(&path, body, PutOptions::from(mode));
-        let only_drops = changes.iter().all(|(.., change)| *change == Change::Dropped);
-        let written = if only_drops { using_reserve(put).await } else { put.await };
+        let dropped = base.dropped.record((&base.catalog, catalog), &changes, &*self.store).await?;
+        let write =
+            self.write(files, base.version.clone().map_or(PutMode::Create, PutMode::Update));
+        // Access can be revoked on a full disk, and space can be freed.
+        let adds_nothing = changes.iter().all(|(.., change)| *change == Change::Dropped);
+        let written = if adds_nothing { using_reserve(write).await } else { write.await };
         // After a failure the stored version is unknown, so it is read again.
         *lock(&self.cached) = written.as_ref().ok().map(|written| {
             Arc::new(Snapshot {
                 catalog: catalog.clone(),
                 version: Some(written.clone().into()),
                 is_for_timeline,
+                stored,
                 dropped,
             })
         });
@@ -166,7 +170,41 @@ impl SharedCatalog {
         written.map(|_| true).map_err(|error| Error::storage("write the catalog", error))
     }
 
+    async fn write(&self, files: CatalogFiles, mode: PutMode) -> object_store::Result<PutResult> {
+        for (name, text) in files.pages {
+            self.store.put(&Path::from(PAGES).join(name), text.into()).await?;
+        }
+        let written =
+            self.store.put_opts(&Path::from(PATH), files.head.into(), mode.into()).await?;
+        for name in files.obsolete {
+            if let Err(error) = self.store.delete(&Path::from(PAGES).join(name)).await {
+                tracing::debug!(%error, "a former page of the catalog stays");
+            }
+        }
+        Ok(written)
+    }
+
     async fn read(&self) -> Result<Snapshot> {
+        // The leader may replace a page while another process reads the catalog.
+        match self.read_once().await {
+            Err(error) if error.kind() == ErrorKind::Invalid => self.read_once().await,
+            read => read,
+        }
+    }
+
+    async fn read_page(&self, name: String) -> Result<String> {
+        let path = Path::from(PAGES).join(name);
+        match async { self.store.get(&path).await?.bytes().await }.await {
+            Err(object_store::Error::NotFound { .. }) => {
+                Err(Error::Invalid(format!("its page /{path} is missing")))
+            }
+            Err(error) => Err(Error::storage("read from SDFS", error)),
+            Ok(bytes) => String::from_utf8(bytes.into())
+                .map_err(|it| Error::Invalid(format!("/{path}: {it}"))),
+        }
+    }
+
+    async fn read_once(&self) -> Result<Snapshot> {
         let failed = |error| Error::storage("read from SDFS", error);
         let dropped = Dropped::read(&*self.store).await?;
         let found = match self.store.get(&Path::from(PATH)).await {
@@ -180,12 +218,18 @@ impl SharedCatalog {
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
         let text = text.map_err(|error| Error::Invalid(error.to_string()))?;
         let is_for_timeline = Catalog::is_document_for_timeline(&text);
-        let catalog = self.parse(text).await?;
+        let invalid = |errors: SqlErrors| Error::Invalid(errors.to_string());
+        let pages = StoredCatalog::pages_of(&text).map_err(invalid)?;
+        let pages = try_join_all(pages.into_iter().map(|name| self.read_page(name))).await?;
+        let planner = self.planner.clone();
+        let loaded =
+            planning_threads::on_thread(move || planner.stored_catalog(&text, &pages)).await?;
+        let (catalog, stored) = loaded.map_err(invalid)?;
         for unreadable in catalog.unreadable() {
             let (name, reason) = (&unreadable.name, &unreadable.reason);
             tracing::warn!(name, reason, "a definition could not be read back from the catalog");
         }
-        Ok(Snapshot { catalog, version: Some(version), is_for_timeline, dropped })
+        Ok(Snapshot { catalog, version: Some(version), is_for_timeline, stored, dropped })
     }
 
     /// Parses the result of [`Catalog::to_document`] or [`Catalog::to_script`].
@@ -199,7 +243,10 @@ impl SharedCatalog {
 /// Refuses a change that a master of release 0.2, which may become the leader, would misread.
 fn check_readable_by_0_2(catalog: &Catalog, changes: &[(Namespace, String, Change)]) -> Result<()> {
     let mut names = changes.iter().filter(|(space, ..)| *space == Namespace::Relation);
-    match names.find_map(|(_, name, _)| catalog.exact_table(name)?.feature_after_0_2()) {
+    let feature = names.find_map(|(_, name, _)| catalog.exact_table(name)?.feature_after_0_2());
+    match feature
+        .or_else(|| catalog.has_schemas_or_grants().then_some("a schema, a role or a grant"))
+    {
         Some(feature) => {
             Err(Error::Invalid(format!("{feature} needs release 0.3 or later on every node")))
         }

@@ -10,7 +10,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
 use rainstorm_engine::connector::http;
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::catalog::{Catalog, Materialization, Relation};
+use rainstorm_planner::catalog::{Catalog, Change, Materialization, Namespace, Relation};
 use rainstorm_sdfs::using_reserve;
 
 const PATH: &str = "catalog/_dropped";
@@ -50,9 +50,20 @@ impl Dropped {
     pub(super) async fn record(
         &self,
         (before, after): (&Catalog, &Catalog),
+        changes: &[(Namespace, String, Change)],
         store: &dyn ObjectStore,
     ) -> Result<Self> {
-        let mut names: Vec<_> = names_in(before).difference(&names_in(after)).cloned().collect();
+        let in_changed = |catalog: &Catalog| {
+            let names = changes.iter().filter(|(space, ..)| *space == Namespace::Relation);
+            names_in(catalog, names.filter_map(|(_, name, _)| catalog.relation(name)))
+        };
+        let mut names: Vec<_> =
+            in_changed(before).difference(&in_changed(after)).cloned().collect();
+        // Only a log can belong to several tables.
+        if names.iter().any(|name| name.starts_with(http::DIRECTORY)) {
+            let kept = names_in(after, after.relations());
+            names.retain(|name| !kept.contains(name));
+        }
         if names.is_empty() {
             return Ok(self.clone());
         }
@@ -67,13 +78,18 @@ impl Dropped {
     }
 }
 
-/// Returns the ids of the views and the URLs of the logs that a catalog has, including those that
-/// the text of an unreadable definition names.
-pub(super) fn names_in(catalog: &Catalog) -> BTreeSet<String> {
-    let paths = catalog.relations().filter_map(|relation| match relation {
-        Relation::Table(table) => table.options.get("path").map(String::as_str),
+/// Returns the ids of the views and the URLs of the logs among some relations of a catalog, and those
+/// that the texts of its unreadable definitions name.
+pub(super) fn names_in<'a>(
+    catalog: &'a Catalog,
+    relations: impl Iterator<Item = &'a Relation>,
+) -> BTreeSet<String> {
+    let tables = relations.filter_map(|relation| match relation {
+        Relation::Table(table) => Some(table),
         Relation::View(_) => None,
     });
+    let tables: Vec<_> = tables.collect();
+    let paths = tables.iter().filter_map(|table| table.options.get("path").map(String::as_str));
     let strings = catalog.unreadable().flat_map(|definition| definition.sql.split('\''));
     let logs = paths.chain(strings).filter(|path| path.starts_with(http::DIRECTORY));
     let builds = format!("sdfs:///{}/", Materialization::DIRECTORY);
@@ -82,9 +98,6 @@ pub(super) fn names_in(catalog: &Catalog) -> BTreeSet<String> {
         .filter(|definition| definition.is_materialized_view())
         .flat_map(|definition| definition.sql.split('\''))
         .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
-    let views = catalog.relations().filter_map(|relation| match relation {
-        Relation::Table(table) => table.view_id(),
-        Relation::View(_) => None,
-    });
+    let views = tables.iter().filter_map(|table| table.view_id());
     logs.chain(unreadable_views).chain(views).map(str::to_owned).collect()
 }

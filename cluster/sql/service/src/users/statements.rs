@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
-use rainstorm_base::ids::unique_id;
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::user::{Password, Role, User, UserCommand};
+use rainstorm_planner::user::{Password, Role, User, UserCommand, name_of};
 use rainstorm_proto::client::execute_event::Event;
 
 use super::logged_name;
@@ -16,11 +15,12 @@ use crate::events::{Events, Stop, send, show};
 use crate::planning_threads::on_thread;
 
 impl Users {
-    /// Runs a statement of the user `by`.
+    /// Runs a statement of the user `by`. `planned` has the identities that its script has assumed.
     pub(crate) async fn execute(
         &self,
         command: UserCommand,
         by: Option<&User>,
+        planned: &rainstorm_planner::Accounts,
         events: &Events,
     ) -> Result<(), Stop> {
         // An admin cannot lock itself out by mistake.
@@ -30,9 +30,14 @@ impl Users {
             }
             _ => Ok(()),
         };
+        if let UserCommand::Create { role: Role::None, .. }
+        | UserCommand::Alter { role: Some(Role::None), .. } = command
+        {
+            self.check_masters_are_upgraded("the role none")?;
+        }
         let message = match command {
             UserCommand::Create { name, password, role, if_not_exists } => {
-                self.create(&name, password, role, if_not_exists).await?
+                self.create(planned.new_identity(&name), password, role, if_not_exists).await?
             }
             UserCommand::Alter { name, password, role } => {
                 role.map_or(Ok(()), |_| check_other(&name, "change its own role"))?;
@@ -61,13 +66,14 @@ impl Users {
 
     async fn create(
         &self,
-        name: &str,
+        identity: String,
         password: Password,
         role: Role,
         if_not_exists: bool,
     ) -> Result<String> {
+        let name = name_of(&identity);
         let account = Account {
-            identity: format!("{name}:{}", unique_id().simple()),
+            identity: identity.clone(),
             role: role.name().to_owned(),
             verifier: verifier_of(password).await?,
             tokens: BTreeMap::new(),

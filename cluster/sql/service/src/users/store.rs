@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
@@ -10,7 +10,7 @@ use rainstorm_base::format::Format;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_engine::{Error, Result};
 use rainstorm_membership::MembershipRef;
-use rainstorm_planner::user::{ROLE, Role, USER, User, name_of};
+use rainstorm_planner::user::{ROLE, Role, SUBMITTER, USER, User, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use rainstorm_proto::session::{GetLoginRequest, Login};
 use serde::{Deserialize, Serialize};
@@ -22,8 +22,9 @@ use crate::events::Stop;
 use crate::sql_state;
 
 const PATH: &str = "catalog/_users";
-/// Version 2 has tokens, and version 3 restricted ones. The lowest version that suffices is written.
-const FORMAT: Format = Format::new("users", 3);
+/// Version 2 has tokens, version 3 restricted ones, and version 4 the role `none`. The lowest version
+/// that suffices is written.
+const FORMAT: Format = Format::new("users", 4);
 
 /// The users by their names.
 pub(crate) type Accounts = BTreeMap<String, Account>;
@@ -63,9 +64,20 @@ struct File {
     /// `None` if the object does not exist.
     #[serde(skip)]
     stored: Option<UpdateVersion>,
+    /// Derived from `users` when first needed.
+    #[serde(skip)]
+    for_planner: OnceLock<rainstorm_planner::Accounts>,
 }
 
 impl File {
+    fn for_planner(&self) -> rainstorm_planner::Accounts {
+        let users = self
+            .users
+            .values()
+            .filter_map(|it| Some((it.identity.clone(), Role::named(&it.role)?)));
+        self.for_planner.get_or_init(|| users.collect()).clone()
+    }
+
     fn role_of(&self, identity: &str) -> Option<Role> {
         let account = self.users.get(name_of(identity)).filter(|it| it.identity == identity)?;
         Role::named(&account.role)
@@ -131,6 +143,7 @@ impl Users {
         let mut request = request.clone();
         if is_resumed {
             request.variables.remove(USER);
+            request.variables.insert(SUBMITTER.to_owned(), name_of(identity).to_owned());
         } else {
             let role = self.required_role(identity).await?;
             request.variables.insert(ROLE.to_owned(), role.name().to_owned());
@@ -157,10 +170,11 @@ impl Users {
 
     /// Waits until a user is dropped or demoted, and returns the failure of its running statements.
     pub(crate) async fn revoked(&self, identity: &str) -> Failed {
-        let (mut changes, mut highest) = (self.cached.subscribe(), Role::Reader);
+        let (mut changes, mut highest) = (self.cached.subscribe(), Role::None);
         let reason = loop {
             match self.role_of(identity).await {
                 Ok(Some(role)) if role >= highest => highest = role,
+                Ok(Some(Role::None)) => break "its user has lost its role".to_owned(),
                 Ok(Some(role)) => break format!("its user has become a {}", role.name()),
                 Ok(None) => return dropped(identity),
                 Err(_) => break "the role of its user cannot be read".to_owned(),
@@ -170,6 +184,22 @@ impl Users {
         };
         let message = format!("the statement was cancelled: {reason}");
         Failed { message, sql_state: sql_state::PERMISSION_DENIED.to_owned(), ..Failed::default() }
+    }
+
+    /// Returns what the planner knows of the users.
+    pub(crate) async fn for_planner(&self) -> Result<rainstorm_planner::Accounts> {
+        Ok(self.current().await?.for_planner())
+    }
+
+    /// Like [`for_planner`](Self::for_planner), but returns no users rather than read them.
+    pub(crate) fn if_cached(&self) -> rainstorm_planner::Accounts {
+        self.cached.borrow().as_ref().map(|file| file.for_planner()).unwrap_or_default()
+    }
+
+    /// Returns a future that completes after the next change.
+    pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.cached.subscribe();
+        async move { drop(changes.changed().await) }
     }
 
     pub(super) async fn accounts(&self) -> Result<Accounts> {
@@ -183,13 +213,16 @@ impl Users {
     ) -> Result<T> {
         let _io = self.io.lock().await;
         let before = self.load().await?;
-        let mut file = (*before).clone();
+        let mut file = File { for_planner: OnceLock::new(), ..(*before).clone() };
         let result = change(&mut file.users)?;
         if file.users == before.users {
             return Ok(result);
         }
         let tokens = file.users.values().flat_map(|account| account.tokens.values());
         file.version = tokens.map(|it| if it.is_restricted { 3 } else { 2 }).max().unwrap_or(1);
+        if file.users.values().any(|account| account.role == Role::None.name()) {
+            file.version = 4;
+        }
         if file.decoy_secret.is_empty() {
             file.decoy_secret = hex::encode(random()?);
         }

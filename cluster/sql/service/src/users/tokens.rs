@@ -90,7 +90,7 @@ impl Users {
         now_ms: TimestampMs,
     ) -> Result<String> {
         if is_restricted {
-            self.check_masters_are_upgraded()?;
+            self.check_masters_are_upgraded("a restricted token, such as the console's,")?;
         }
         let token = format!("{PREFIX}{}", hex::encode([random()?, random()?].concat()));
         let expires_ms = lifetime.map(|it| now_ms + it.as_millis() as i64);
@@ -111,15 +111,15 @@ impl Users {
         self.update(create).await
     }
 
-    /// A master of release 0.2 cannot read users that have a restricted token. If it became the
+    /// A master of release 0.2 cannot read users that have a newer feature. If it became the
     /// leader, nobody could log in.
-    fn check_masters_are_upgraded(&self) -> Result<()> {
+    pub(super) fn check_masters_are_upgraded(&self, feature: &str) -> Result<()> {
         let is_old =
             |it: &Member| it.version.starts_with("0.2.") && it.roles.contains(&Role::Master);
         let mut members = self.members.members().into_iter().map(|(member, _)| member);
         let Some(old) = members.find(is_old) else { return Ok(()) };
         Err(Error::Invalid(format!(
-            "a restricted token, such as the console's, needs release 0.3 on all masters, but {} \
+            "{feature} needs release 0.3 on all masters, but {} \
              runs {}; finish the upgrade first",
             old.id, old.version
         )))

@@ -64,6 +64,9 @@ async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
                 write_screen(&text)?;
                 before = jobs;
             }
+            Err(status) if status.code() == tonic::Code::PermissionDenied => {
+                return Err(CliError::status(&status));
+            }
             // The leader may have changed.
             Err(_) => client = connect_running(&arguments.target, context).await?.client,
         }

@@ -7,6 +7,7 @@
 //! - `row_locks`: the locks that it holds until it ends
 
 mod reading;
+mod removal;
 pub(in crate::script) mod row_locks;
 pub(in crate::script) mod state;
 mod steps;

@@ -80,6 +80,16 @@ impl Owner {
         lock(&self.all.table).holders.contains_key(&table)
     }
 
+    /// Returns any row of a table that another owner holds.
+    pub(super) fn held_by_other(&self, table: u64) -> Option<Row> {
+        let all = lock(&self.all.table);
+        all.holders
+            .get(&table)?
+            .iter()
+            .find(|(_, holder)| **holder != self.id)
+            .map(|(key, _)| (table, *key))
+    }
+
     /// Returns a row that another owner holds. If all are free and `keeps` is set, it locks them.
     pub(in crate::script) fn claim(&self, table: u64, keys: &[u64], keeps: bool) -> Option<Row> {
         let (mut all, rows) = (lock(&self.all.table), keys.iter().map(|key| (table, *key)));

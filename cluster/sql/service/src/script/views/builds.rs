@@ -8,7 +8,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
-use rainstorm_planner::catalog::{Materialization, Relation, TableDefinition};
+use rainstorm_planner::catalog::{Materialization, Namespace, TableDefinition};
 use rainstorm_timeline::Timestamp;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -182,16 +182,18 @@ impl Index {
     /// Moves to another version of the catalog. Returns the newest and the served builds of the
     /// views that have changed. Only their records are parsed.
     pub(super) fn advance(&mut self, snapshot: Arc<Snapshot>) -> Vec<String> {
-        let views = snapshot.catalog.relations().filter_map(|relation| match relation {
-            Relation::Table(table) => Some((table.view_id()?.to_owned(), Arc::clone(table))),
-            Relation::View(_) => None,
-        });
-        let before = std::mem::replace(&mut self.by_id, views.collect());
-        self.snapshot = snapshot;
-        let changed = (self.by_id.iter())
-            .filter(|(id, view)| !before.get(*id).is_some_and(|known| Arc::ptr_eq(known, view)));
+        let before = std::mem::replace(&mut self.snapshot, snapshot);
+        let changes = self.snapshot.catalog.changes_since(&before.catalog);
+        let names = changes.iter().filter(|it| it.0 == Namespace::Relation).map(|it| &it.1);
+        for id in names.clone().filter_map(|name| before.catalog.exact_table(name)?.view_id()) {
+            self.by_id.remove(id);
+        }
+        let tables = names.filter_map(|name| self.snapshot.catalog.exact_table(name));
+        let changed: Vec<_> =
+            tables.filter_map(|it| Some((it.view_id()?.to_owned(), Arc::clone(it)))).collect();
+        self.by_id.extend(changed.iter().cloned());
         let mut builds = Vec::new();
-        for record in changed.filter_map(|(_, view)| view.materialization()) {
+        for record in changed.iter().filter_map(|(_, view)| view.materialization()) {
             let numbers = record.served.into_iter().chain([record.build]);
             builds.extend(numbers.map(|number| record.build_name(number)));
         }

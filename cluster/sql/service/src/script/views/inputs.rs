@@ -40,6 +40,11 @@ impl Inputs {
         Ok(Self { polled: polled.cloned().collect(), tables })
     }
 
+    /// Returns the names under which the job of the build reads them.
+    pub(super) fn names(&self) -> Vec<String> {
+        self.tables.iter().map(|table| table.name.clone()).collect()
+    }
+
     /// Returns the last removal of rows from each polled table.
     pub(super) async fn removals(
         &self,

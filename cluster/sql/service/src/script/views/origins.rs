@@ -62,6 +62,22 @@ impl Origins {
         })
     }
 
+    /// Gives the tables that have been renamed the names that they have in `earlier`. The only split of
+    /// an `http` table has its name too.
+    fn named_as_in(self, earlier: &Self, former_name: impl Fn(&str) -> String) -> Self {
+        let renamed = self.0.into_iter().map(|(table, mut splits)| {
+            let former = Some(former_name(&table)).filter(|name| earlier.0.contains_key(name));
+            let former = former.unwrap_or_else(|| table.clone());
+            if earlier.offset(&former, &former).is_some()
+                && let Some(offset) = splits.remove(&table)
+            {
+                splits.insert(former.clone(), offset);
+            }
+            (former, splits)
+        });
+        Self(renamed.collect())
+    }
+
     /// Describes the rows that a build with these origins has, and a `later` one would miss.
     fn missed_by(&self, later: &Self) -> Option<String> {
         let skipped = later.splits().find_map(|(table, split, now)| {
@@ -193,16 +209,19 @@ impl Scripts {
     ) -> Result<Option<String>> {
         let Some(served) = record.served else { return Ok(None) };
         let compare = async {
-            let mut submission = None;
+            let (mut submission, mut compared) = (None, served);
             // FORCE has accepted any loss between the served build and the newest.
             for build in [record.build, served] {
                 if submission.is_none() {
                     let name = record.build_name(build);
                     submission = self.node.job_records().read(&name).await?.submission;
+                    compared = build;
                 }
             }
             let recorded = submission.map(|it| Origins::of(&it.request)).unwrap_or_default();
-            Ok(recorded.missed_by(&self.origins(view, record, catalog).await?))
+            let later = self.origins(view, record, catalog).await?;
+            Ok(recorded
+                .missed_by(&later.named_as_in(&recorded, |it| view.input_name_in(compared, it))))
         };
         compare.await.map_err(|error: Error| {
             Error::Invalid(format!("cannot tell whether a rebuild would lose rows: {error}"))

@@ -222,7 +222,7 @@ impl Reconciler {
             _ => {}
         }
         let stored = self.stored().record().await?;
-        let cause = self.cause_of_rebuild(record, &stored).await?;
+        let cause = self.cause_of_rebuild(view, record, &stored).await?;
         if let Some(cause) = self.lost_input(&tables).or(cause) {
             return self.rebuild(view, record, catalog, &cause).await;
         }
@@ -298,7 +298,9 @@ impl Reconciler {
             && let Some(manifest) = self.stored().checkpoint(published).await?
         {
             let context = &self.scripts.node.connectors;
-            if self.backlog.is_read_by(&manifest, &graph, &record.followed, context).await? {
+            let followed =
+                self.inputs.as_ref().map_or_else(|| record.followed.clone(), Inputs::names);
+            if self.backlog.is_read_by(&manifest, &graph, &followed, context).await? {
                 self.serve(view, record).await?;
             }
             self.checked = published;
@@ -370,6 +372,7 @@ impl Reconciler {
     /// Returns why the build cannot continue from what is stored, if it cannot.
     async fn cause_of_rebuild(
         &mut self,
+        view: &TableDefinition,
         record: &Materialization,
         stored: &JobRecord,
     ) -> Result<Option<String>> {
@@ -388,7 +391,8 @@ impl Reconciler {
             let catalog = &self.scripts.planner.catalog;
             let bound = catalog.parse(stored.definitions().catalog.clone()).await?;
             let is_ticked = has(TICKED_VARIABLE) == Some(true);
-            self.inputs = Some(Inputs::new(record, &bound, is_ticked)?);
+            self.inputs =
+                Some(Inputs::new(&view.record_of_job(record, &bound), &bound, is_ticked)?);
         }
         let Some(inputs) = &self.inputs else { return Ok(None) };
         let latest = self.stored().checkpoint(u64::MAX).await?;

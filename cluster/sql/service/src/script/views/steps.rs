@@ -52,7 +52,7 @@ impl ScriptRun {
             rows_out,
         };
         let work = scripts.statements.with_timeout(timeout, work);
-        scripts.statements.supervise(listing, events, work).await
+        Box::pin(scripts.statements.supervise(listing, events, work)).await
     }
 
     /// Waits, for as long as a query would, until a view has the writes that it has missed. Its readers

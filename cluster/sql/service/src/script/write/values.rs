@@ -1,7 +1,7 @@
 //! Runs an INSERT of literals and parameters without planning it.
 //!
 //! The first INSERT of a shape is planned like any statement, which checks it and the rights of its
-//! user. That plan is kept until the catalog, the session or the user's role changes.
+//! user. That plan is kept until its table, its user's privileges or the session change.
 
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, Weak};
@@ -16,7 +16,7 @@ use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::transaction::TransactionLimits;
-use rainstorm_planner::user::{Role, USER};
+use rainstorm_planner::user::{USER, name_of};
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Progress};
@@ -26,8 +26,9 @@ use super::errors::failed;
 use super::writer::{Writer, confirmation, offload};
 use crate::events::{Events, Stop, send};
 use crate::planning::Planned;
+use crate::planning::session_of;
 use crate::script::Scripts;
-use crate::session::catalog::Snapshot;
+use crate::script::basis::Basis;
 use crate::session::floors::Floor;
 use crate::session::state::SessionState;
 
@@ -51,9 +52,8 @@ impl Default for InsertPlans {
 
 struct InsertPlan {
     /// What it was planned against.
-    catalog: Weak<Snapshot>,
+    basis: Basis,
     session: Weak<SessionState>,
-    role: Option<Role>,
     write: Arc<WritePlan>,
     timeout: Option<Duration>,
     limits: TransactionLimits,
@@ -71,7 +71,8 @@ impl Scripts {
     pub(in crate::script) fn remember_insert(&self, request: &ExecuteRequest, planned: &Planned) {
         if let ([Step::Write(write)], true) = (&planned.steps[..], is_plain(request))
             && let Some(values) = &write.values
-            && let Some((catalog, session)) = planned.shared_catalog().zip(planned.session_state())
+            && let Some(session) = planned.session_state()
+            && let Some(basis) = Basis::of(planned, [values.shape().table()])
         {
             let user = request.variables.get(USER).map(String::as_str);
             let key = key_of(user, &request.session, session, values.shape().clone());
@@ -79,9 +80,8 @@ impl Scripts {
             // Its query has the first statement's values.
             write.source = None;
             let plan = InsertPlan {
-                catalog: Arc::downgrade(catalog),
+                basis,
                 session: Arc::downgrade(session),
-                role: planned.user.as_ref().map(|user| user.role),
                 write: Arc::new(write),
                 timeout: planned.timeouts.first().copied().flatten(),
                 limits: planned.transaction_limits(),
@@ -170,16 +170,14 @@ impl Scripts {
         shape: &Shape,
     ) -> Result<Option<Arc<InsertPlan>>, Stop> {
         let state = self.planner.sessions.begin(session)?;
-        let key = key_of(user, session, &state, shape.clone());
-        let Some(plan) = lock(&self.inserts.0).get(&key).cloned() else { return Ok(None) };
-        let role = match user {
-            Some(user) => self.planner.users.role_of(user).await?,
-            None => None,
+        let shared = self.planner.catalog.snapshot().await?;
+        let Some(shape) = shape.resolved(&session_of(&shared, &state), user.map(name_of)) else {
+            return Ok(None);
         };
-        let catalog = self.planner.catalog.snapshot().await?;
-        let is_current = role == plan.role
-            && plan.catalog.as_ptr() == Arc::as_ptr(&catalog)
-            && (key.1.is_none() || plan.session.as_ptr() == Arc::as_ptr(&state));
+        let key = key_of(user, session, &state, shape);
+        let Some(plan) = lock(&self.inserts.0).get(&key).cloned() else { return Ok(None) };
+        let is_current = (key.1.is_none() || plan.session.as_ptr() == Arc::as_ptr(&state))
+            && plan.basis.holds(user, &self.planner).await;
         Ok(is_current.then_some(plan))
     }
 }

@@ -1,0 +1,227 @@
+//! Decides whether a user or a role has a privilege.
+//!
+//! A privilege comes from the user's role, from owning the object, or from a grant to the user, to
+//! one of its roles or to everyone.
+
+use std::collections::BTreeSet;
+
+use sqlparser::tokenizer::Span;
+
+use super::{Accounts, Checked, denied};
+use crate::catalog::{
+    Access, Catalog, EVERYONE, Namespace, PUBLIC, Privilege, Relation, RelationKind, in_syntax,
+    system_tables,
+};
+use crate::parse::parse_script_in;
+use crate::statement::{ParsedStatement, Statement};
+use crate::user::{Role, name_of};
+
+/// A user or a role, with the catalog in which it has its privileges.
+#[derive(Debug, Clone)]
+pub(crate) struct Holder {
+    pub(crate) identity: String,
+    pub(crate) role: Role,
+    /// Its identity, the roles that it belongs to, and [`EVERYONE`].
+    grantees: BTreeSet<String>,
+    catalog: Catalog,
+    accounts: Accounts,
+}
+
+impl Holder {
+    pub(crate) fn new(identity: &str, role: Role, catalog: &Catalog, accounts: &Accounts) -> Self {
+        let mut grantees = roles_of(identity, catalog.shared());
+        grantees.extend([identity, EVERYONE].map(str::to_owned));
+        let (catalog, accounts) = (catalog.clone(), accounts.clone());
+        Self { identity: identity.to_owned(), role, grantees, catalog, accounts }
+    }
+
+    /// Returns the holder that an owner or a grantee is, or `None` if it is a dropped user.
+    pub(crate) fn of(identity: &str, catalog: &Catalog, accounts: &Accounts) -> Option<Self> {
+        let role = if identity.contains(':') { accounts.role(identity)? } else { Role::None };
+        Some(Self::new(identity, role, catalog, accounts))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        name_of(&self.identity)
+    }
+
+    /// Returns whether it is this grantee, or belongs to it.
+    pub(crate) fn is(&self, grantee: &str) -> bool {
+        self.role == Role::Admin || self.grantees.contains(grantee)
+    }
+
+    /// Returns the catalog that has an object with exactly this name, and who may use that object.
+    fn access(&self, namespace: Namespace, name: &str) -> Option<(&Catalog, &Access)> {
+        // A script's own catalog has `public` too, but not its grants.
+        let has_own = (namespace, name) != (Namespace::Schema, PUBLIC);
+        let layers = has_own.then_some(&self.catalog).into_iter().chain([self.catalog.shared()]);
+        layers.into_iter().find_map(|layer| Some((layer, layer.access(namespace, name)?)))
+    }
+
+    /// Returns whether it may alter and drop an object. A writer who becomes a reader loses that right.
+    pub(crate) fn owns(&self, namespace: Namespace, name: &str) -> bool {
+        let owner = self.access(namespace, name).and_then(|(_, access)| access.owner.as_deref());
+        let is_demoted = |owner: &str| {
+            let may_create =
+                || self.has(Namespace::Schema, self.catalog.split(name).0, Privilege::Create);
+            self.role == Role::Reader
+                && owner == self.identity
+                && namespace != Namespace::Schema
+                && !may_create()
+        };
+        self.role == Role::Admin || owner.is_some_and(|owner| self.is(owner) && !is_demoted(owner))
+    }
+
+    /// Returns whether it has a privilege on the object with exactly this name.
+    pub(crate) fn has(&self, namespace: Namespace, name: &str, privilege: Privilege) -> bool {
+        let implying = match privilege {
+            Privilege::Select | Privilege::Usage => Role::Reader,
+            Privilege::Create => Role::Writer,
+            _ => Role::Admin,
+        };
+        let is_granted =
+            |access: &Access| self.grantees.iter().any(|it| access.grants.allows(it, privilege));
+        self.role >= implying
+            || self.access(namespace, name).is_some_and(|(_, access)| is_granted(access))
+            || self.owns(namespace, name)
+    }
+
+    /// Returns whether it may know of an object, because it has some privilege on it.
+    pub(crate) fn sees(&self, namespace: Namespace, name: &str) -> bool {
+        let in_schema =
+            || self.has(Namespace::Schema, self.catalog.split(name).0, Privilege::Usage);
+        self.access(namespace, name).is_none()
+            || Privilege::all_of(namespace).iter().any(|it| self.has(namespace, name, *it))
+                && (namespace != Namespace::Relation || in_schema())
+    }
+
+    /// Returns whether it may create objects in some schema.
+    pub(crate) fn creates(&self) -> bool {
+        let may_create = |schema: &&str| self.has(Namespace::Schema, schema, Privilege::Create);
+        self.role >= Role::Writer || self.catalog.schema_names().iter().any(may_create)
+    }
+
+    /// Returns whether it may create objects or add rows, and so may have jobs.
+    pub(crate) fn writes(&self) -> bool {
+        let may_insert = |name: &&str| self.has(Namespace::Relation, name, Privilege::Insert);
+        self.creates() || self.catalog.shared().names_in(Namespace::Relation).iter().any(may_insert)
+    }
+
+    /// Checks a privilege on a schema.
+    pub(crate) fn check_schema(&self, schema: &str, privilege: Privilege) -> Checked {
+        if self.has(Namespace::Schema, schema, privilege) {
+            return Ok(());
+        }
+        Err(self.lacking(&format!("has no {} privilege on schema '{schema}'", privilege.name())))
+    }
+
+    /// Checks a privilege on the table or view with exactly this name, unless it is a temporary one.
+    pub(crate) fn check(&self, name: &str, privilege: Privilege) -> Checked {
+        self.check_below(name, privilege, &mut BTreeSet::new())
+    }
+
+    /// `checked` has the views that have been checked, each with its reader.
+    fn check_below(
+        &self,
+        name: &str,
+        privilege: Privilege,
+        checked: &mut BTreeSet<(String, String)>,
+    ) -> Checked {
+        if privilege == Privilege::Select && self.role >= Role::Reader {
+            return Ok(());
+        }
+        let Some((catalog, _)) = self.access(Namespace::Relation, name) else {
+            return match system_tables().exact_table(name) {
+                Some(table) if table.is_system() && self.role == Role::None => {
+                    Err(self.lacking(&format!("needs the role reader for {name}")))
+                }
+                _ => Ok(()),
+            };
+        };
+        self.check_schema(self.catalog.split(name).0, Privilege::Usage)?;
+        if !self.has(Namespace::Relation, name, privilege) {
+            let missing = format!("no {} privilege on", privilege.name());
+            return Err(match self.role {
+                Role::None => self.lacking(&format!("has {missing} '{name}'")),
+                Role::Reader => {
+                    self.lacking("is a reader").with_help(format!("it has {missing} '{name}'"))
+                }
+                Role::Writer | Role::Admin => self
+                    .lacking(&format!("does not own '{name}'"))
+                    .with_help(format!("it has {missing} that table")),
+            });
+        }
+        let is_new = privilege == Privilege::Select
+            && checked.insert((self.identity.clone(), name.to_owned()));
+        let Some(owner) = is_new.then(|| self.reader_for(name)).flatten() else { return Ok(()) };
+        let inputs = catalog.exact_relation(name).map(|it| self.inputs_of(it)).unwrap_or_default();
+        inputs.iter().try_for_each(|input| owner.check_below(input, privilege, checked)).map_err(
+            |error| {
+                let help = format!("view '{name}' reads with the rights of its owner");
+                let help = error.help.clone().unwrap_or(help);
+                error.with_help(help)
+            },
+        )
+    }
+
+    /// Returns who reads the inputs of a view for this holder, or `None` if that one may read all.
+    /// The view of a dropped user lends no rights.
+    pub(crate) fn reader_for(&self, view: &str) -> Option<Self> {
+        let owner = self.access(Namespace::Relation, view)?.1.owner.as_deref()?;
+        let owner = Self::of(owner, &self.catalog, &self.accounts).unwrap_or_else(|| self.clone());
+        (owner.role == Role::None).then_some(owner)
+    }
+
+    /// Returns the exact names of what a view reads itself, or in the functions that it calls.
+    fn inputs_of(&self, relation: &Relation) -> Vec<String> {
+        let layers = [&self.catalog, self.catalog.shared(), system_tables()];
+        let mut mentions = match relation.kind() {
+            RelationKind::Table(_) => Vec::new(),
+            RelationKind::View(view) => in_syntax(&*view.query),
+            RelationKind::MaterializedView(view) => {
+                match parse_script_in(&view.query, view.is_postgres()).unwrap_or_default().pop() {
+                    Some(ParsedStatement { statement: Statement::Query(query), .. }) => {
+                        in_syntax(&*query)
+                    }
+                    _ => return view.record.relations,
+                }
+            }
+        };
+        let functions =
+            mentions.extract_if(.., |it| it.namespace == Namespace::Function).collect::<Vec<_>>();
+        for (function, layer) in functions.iter().flat_map(|it| layers.map(|layer| (it, layer))) {
+            let body = function.find(layer).map(|name| layer.mentions(Namespace::Function, name));
+            mentions.extend(
+                body.into_iter()
+                    .flatten()
+                    .filter(|it| it.namespace == Namespace::Relation)
+                    .cloned(),
+            );
+        }
+        let found = mentions.iter().filter_map(|it| layers.iter().find_map(|layer| it.find(layer)));
+        found.map(str::to_owned).collect()
+    }
+
+    /// Returns the error that says of this holder what it lacks.
+    pub(crate) fn lacking(&self, predicate: &str) -> crate::error::SqlError {
+        let kind = if self.identity.contains(':') { "user" } else { "role" };
+        denied(Span::empty(), &format!("{kind} '{}' {predicate}", self.name()))
+    }
+}
+
+/// Returns the roles that a user or a role belongs to, also through other roles.
+pub(crate) fn roles_of(identity: &str, catalog: &Catalog) -> BTreeSet<String> {
+    let (all, mut roles, mut pending) =
+        (catalog.names_in(Namespace::Role), BTreeSet::new(), vec![identity]);
+    while let Some(member) = pending.pop() {
+        let has_member = |role: &&str| {
+            catalog
+                .access(Namespace::Role, role)
+                .is_some_and(|it| it.grants.allows(member, Privilege::Member))
+        };
+        pending.extend(
+            all.iter().copied().filter(has_member).filter(|role| roles.insert((*role).to_owned())),
+        );
+    }
+    roles
+}

@@ -1,0 +1,53 @@
+//! The privileges that a planned script relies on. They are checked again while it runs, and before
+//! its plan is used for another statement.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use rainstorm_base::sync::lock;
+
+use super::{Accounts, Holder};
+use crate::catalog::{Catalog, Namespace, Privilege};
+use crate::error::SqlError;
+
+/// Privileges on tables and views of the shared catalog, each with the id and the name of its object.
+/// Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Needs(Arc<Mutex<BTreeSet<(u64, String, Privilege)>>>);
+
+impl Needs {
+    /// Adds a privilege on the table or view with exactly this name, if others share that object.
+    pub fn add(&self, catalog: &Catalog, name: &str, privilege: Privilege) {
+        let is_own =
+            catalog.inherited().catalog().is_some() && catalog.exact_relation(name).is_some();
+        let id = catalog.shared().id(Namespace::Relation, name).filter(|_| !is_own);
+        lock(&self.0).extend(id.map(|id| (id, name.to_owned(), privilege)));
+    }
+
+    /// Returns whether it has none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        lock(&self.0).is_empty()
+    }
+
+    /// Checks that a user has them now. An object that no longer exists needs none.
+    ///
+    /// # Errors
+    /// `PermissionDenied`.
+    pub fn check(
+        &self,
+        identity: &str,
+        catalog: &Catalog,
+        accounts: &Accounts,
+    ) -> Result<(), SqlError> {
+        let Some(holder) = Holder::of(identity, catalog, accounts) else { return Ok(()) };
+        lock(&self.0).iter().try_for_each(|(id, name, privilege)| {
+            let renamed =
+                || catalog.ordered_relations().find(|it| it.0 == *id).map(|it| it.1.name());
+            let is_same = catalog.id(Namespace::Relation, name) == Some(*id);
+            let name =
+                if is_same { catalog.declared(Namespace::Relation, name) } else { renamed() };
+            name.map_or(Ok(()), |name| holder.check(name, *privilege))
+        })
+    }
+}

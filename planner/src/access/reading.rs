@@ -1,0 +1,85 @@
+//! Checks what a user without the role reader reads and sees.
+//!
+//! The check runs where a name is resolved and bound, so no syntax can get around it. Those places
+//! are mostly callbacks of DataFusion, so the user is thread-local.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use super::{Checked, Holder, Needs};
+use crate::catalog::{Catalog, Namespace, Privilege, Relation, ViewDefinition};
+use crate::user::Role;
+
+thread_local! {
+    static READING: RefCell<Option<Reading>> = const { RefCell::new(None) };
+}
+
+#[derive(Clone)]
+struct Reading {
+    user: Rc<Holder>,
+    /// Who reads at present: the user, or the owner of a view. It is `None` if that one may read all.
+    reader: Option<Rc<Holder>>,
+    needs: Needs,
+    catalog: Rc<Catalog>,
+}
+
+/// Restores the earlier reader when it is dropped.
+#[must_use]
+pub(crate) struct ReadScope(Option<Reading>);
+
+impl Drop for ReadScope {
+    fn drop(&mut self) {
+        READING.set(self.0.take());
+    }
+}
+
+/// Applies the rights of a user to what is planned on this thread.
+pub(crate) fn as_user(user: Option<&Holder>, catalog: &Catalog, needs: &Needs) -> ReadScope {
+    ReadScope(READING.replace(user.filter(|it| it.role == Role::None).map(|user| {
+        let (user, catalog) = (Rc::new(user.clone()), Rc::new(catalog.clone()));
+        Reading { reader: Some(Rc::clone(&user)), user, needs: needs.clone(), catalog }
+    })))
+}
+
+fn with_reader(choose: impl FnOnce(&Rc<Holder>) -> Option<Rc<Holder>>) -> ReadScope {
+    let outer = READING.with_borrow(Clone::clone);
+    let inner = outer.map(|it| Reading { reader: it.reader.as_ref().and_then(choose), ..it });
+    ReadScope(READING.replace(inner))
+}
+
+/// Applies the rights of a view's owner. A temporary view has those of its session.
+pub(crate) fn as_owner_of(view: &ViewDefinition) -> ReadScope {
+    with_reader(|reader| {
+        if view.temporary {
+            Some(Rc::clone(reader))
+        } else {
+            reader.reader_for(&view.name).map(Rc::new)
+        }
+    })
+}
+
+/// Lifts the checks, for planning whose rows the user does not get.
+pub(crate) fn unrestricted() -> ReadScope {
+    with_reader(|_| None)
+}
+
+/// Checks that a table or view may be read.
+pub(crate) fn check_read(relation: &Relation) -> Checked {
+    READING.with_borrow(|reading| {
+        let Some(Reading { user, reader: Some(reader), needs, catalog }) = reading else {
+            return Ok(());
+        };
+        if relation.is_temporary() {
+            return Ok(());
+        }
+        if Rc::ptr_eq(user, reader) {
+            needs.add(catalog, relation.name(), Privilege::Select);
+        }
+        reader.check(relation.name(), Privilege::Select)
+    })
+}
+
+/// Returns whether listings and suggestions may name an object.
+pub(crate) fn is_visible(namespace: Namespace, name: &str) -> bool {
+    READING.with_borrow(|reading| reading.as_ref().is_none_or(|it| it.user.sees(namespace, name)))
+}

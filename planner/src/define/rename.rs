@@ -1,0 +1,152 @@
+//! Gives a table or view another name or schema, and writes that into the definitions that use it.
+
+use std::sync::Arc;
+
+use sqlparser::ast::{Ident, Query};
+use sqlparser::tokenizer::Span;
+
+use super::{Definer, layer, relation_exists};
+use crate::catalog::{
+    Catalog, Mention, Namespace, Relation, RelationKind, TABLE_OPTIONS, TableDefinition,
+    ViewDefinition, full_name,
+};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use crate::names::{Place, renamed_text};
+use crate::parse::parse_script_in;
+use crate::session::Session;
+use crate::statement::{CreateMode, Statement};
+
+/// The change of one name.
+pub(crate) struct Renaming {
+    /// The session before the change.
+    before: Session,
+    is_temporary: bool,
+    pub(crate) from: String,
+    pub(crate) to: String,
+    /// The schema in `to`, which need not exist yet.
+    schema: String,
+    short: String,
+}
+
+impl Renaming {
+    pub(crate) fn new(session: &Session, relation: &Relation, schema: &str, name: &str) -> Self {
+        Self {
+            before: session.clone(),
+            is_temporary: relation.is_temporary(),
+            from: relation.name().to_owned(),
+            to: full_name(schema, name),
+            schema: schema.to_owned(),
+            short: name.to_owned(),
+        }
+    }
+
+    /// Returns whether a name in a definition means the renamed object. Shared definitions are not
+    /// changed for a temporary object, which only one session sees.
+    fn is_meant(&self, name: &str, in_temporary: bool) -> bool {
+        let found = if in_temporary {
+            self.before.relation(name)
+        } else {
+            self.before.catalog.relation(name)
+        };
+        found.is_some_and(|it| it.name() == self.from && it.is_temporary() == self.is_temporary)
+    }
+
+    fn text(&self, sql: &str, is_postgres: bool, in_temporary: bool) -> Result<String, SqlErrors> {
+        let is_meant = |name: &Ident, place| {
+            let must_be_exact = matches!(place, Place::Read { must_be_exact: true, .. });
+            self.is_meant(&name.value, in_temporary) && (!must_be_exact || name.value == self.from)
+        };
+        let names = [self.before.catalog.split(&self.from), (&self.schema, &self.short)];
+        renamed_text(sql, is_postgres, is_meant, names)
+    }
+
+    /// Returns a definition as it is after the change.
+    pub(crate) fn definition(&self, relation: &Relation) -> Result<Relation, SqlErrors> {
+        let is_renamed =
+            relation.name() == self.from && relation.is_temporary() == self.is_temporary;
+        let name = if is_renamed { self.to.clone() } else { relation.name().to_owned() };
+        let mut table = match relation.kind() {
+            RelationKind::View(view) => {
+                return Ok(Relation::View(Arc::new(ViewDefinition { name, ..self.view(view)? })));
+            }
+            RelationKind::MaterializedView(view) if view.record.relations.contains(&self.from) => {
+                let rewrite = |sql: &str| self.text(sql, view.is_postgres(), false);
+                Arc::unwrap_or_clone(
+                    view.with_renamed_input((&self.from, &self.to), rewrite)?.table,
+                )
+            }
+            RelationKind::MaterializedView(view) => Arc::unwrap_or_clone(view.table),
+            RelationKind::Table(table) => TableDefinition::clone(table),
+        };
+        for key in TABLE_OPTIONS {
+            if let Some(target) =
+                table.options.get_mut(key).filter(|it| self.is_meant(it, table.temporary))
+            {
+                target.clone_from(&self.to);
+            }
+        }
+        Ok(Relation::Table(Arc::new(TableDefinition { name, ..table })))
+    }
+
+    fn view(&self, view: &ViewDefinition) -> Result<ViewDefinition, SqlErrors> {
+        let query_sql = self.text(&view.query_sql, view.is_postgres(), view.temporary)?;
+        let parsed = parse_script_in(&query_sql, view.is_postgres())?.pop();
+        let Some(Statement::Query(query)) = parsed.map(|it| it.statement) else {
+            return Err(unsupported(Span::empty(), "its text is not a plain query").into());
+        };
+        let query = Query { settings: view.query.settings.clone(), ..*query }.into();
+        Ok(ViewDefinition { query, query_sql, ..view.clone() })
+    }
+
+    /// Changes the definitions of one catalog.
+    fn apply_in(&self, catalog: &mut Catalog, is_temporary: bool) -> Result<(), SqlErrors> {
+        let is_meant = |mention: &Mention| {
+            mention.namespace == Namespace::Relation && self.is_meant(&mention.name, is_temporary)
+        };
+        let uses = |space, name: &&str| catalog.mentions(space, name).iter().any(is_meant);
+        let mut functions = catalog.mentioning(Namespace::Function, &self.from).into_iter();
+        if let Some(function) = functions.find(|name| uses(Namespace::Function, name)) {
+            let message = format!("cannot rename '{}': function '{function}' reads it", self.from);
+            let error = SqlError::at(SqlErrorCode::HasDependents, Span::empty(), message);
+            return Err(error
+                .with_help("drop the function, and create it again afterwards")
+                .into());
+        }
+        let mut names = catalog.mentioning(Namespace::Relation, &self.from);
+        names.retain(|name| uses(Namespace::Relation, name) && *name != self.from);
+        names.extend((is_temporary == self.is_temporary).then_some(self.from.as_str()));
+        let relations: Vec<_> =
+            names.iter().filter_map(|name| catalog.exact_relation(name)).cloned().collect();
+        for relation in relations {
+            let changed = self.definition(&relation).map_err(|it| it.of_view(relation.name()))?;
+            catalog.replace_relation(relation.name(), changed);
+        }
+        Ok(())
+    }
+
+    /// Changes the definitions of a session.
+    pub(crate) fn apply(&self, session: &mut Session) -> Result<(), SqlErrors> {
+        [true, false].into_iter().try_for_each(|it| self.apply_in(layer(session, it), it))
+    }
+}
+
+impl Definer<'_> {
+    /// Renames a table or view, unless the new name is taken or would break a view.
+    pub(crate) fn rename(
+        &self,
+        session: &mut Session,
+        renaming: &Renaming,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        // The new name must neither hide another object nor be hidden.
+        for temporary in [true, false] {
+            let mode = CreateMode { temporary, ..CreateMode::default() };
+            relation_exists(session, &Ident::with_span(span, &renaming.to), mode, "")?;
+        }
+        let mut after = session.clone();
+        renaming.apply(&mut after)?;
+        self.check_views([session, &after], &[&renaming.from, &renaming.to], span)?;
+        *session = after;
+        Ok(())
+    }
+}

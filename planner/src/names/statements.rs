@@ -1,0 +1,140 @@
+//! Finds the names of tables and views in a statement. The matches have no wildcards, so that a new
+//! statement does not compile until it is listed here.
+
+use sqlparser::ast::Ident;
+
+use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
+use crate::statement::{
+    CatalogCommand, CreateTable, CreateView, Drop, Granted, IndexCommand, Insert, Object,
+    ObjectKind, Statement, TableCommand, Verb, ViewCommand, Write,
+};
+
+/// Visits the names in a statement, as [`each_table`] does in a query.
+pub(crate) fn each_name(statement: &mut Statement, visit: Visit<'_>) {
+    match statement {
+        Statement::Query(query) => each_table(&mut **query, visit),
+        Statement::CreateTable(create) => of_table(create, visit),
+        Statement::CreateView(create) => of_view(create, visit),
+        Statement::CreateFunction(create) => each_table(&mut create.body, visit),
+        Statement::Drop(drop) => of_drop(drop, visit),
+        Statement::Insert(inserts) => inserts.iter_mut().for_each(|it| of_insert(it, visit)),
+        Statement::ShowCreate(name) | Statement::Describe(name) => visit(name, Place::Existing),
+        Statement::Explain(inner) | Statement::Analyze(inner) | Statement::Filtered(inner, _) => {
+            each_name(inner, visit);
+        }
+        Statement::Table(command) => of_table_command(command, visit),
+        Statement::Materialized(command) => of_view_command(command, visit),
+        Statement::Catalog(command) => of_catalog_command(command, visit),
+        Statement::Set { .. }
+        | Statement::Reset(_)
+        | Statement::Show(_)
+        | Statement::AlterJob { .. }
+        | Statement::StopJob(_)
+        | Statement::DropJob { .. }
+        | Statement::AnalyzeJob(_)
+        | Statement::Use
+        | Statement::Secret(_)
+        | Statement::User(_)
+        | Statement::Transaction(_) => {}
+    }
+}
+
+fn of_table(create: &mut CreateTable, visit: Visit<'_>) {
+    visit(&mut create.name, Place::New { is_temporary: create.mode.temporary });
+    create.like.iter_mut().for_each(|like| visit(like, Place::Existing));
+}
+
+fn of_view(create: &mut CreateView, visit: Visit<'_>) {
+    visit(&mut create.name, Place::New { is_temporary: create.mode.temporary });
+    each_table(&mut *create.query, visit);
+}
+
+fn of_drop(drop: &mut Drop, visit: Visit<'_>) {
+    if drop.kind != ObjectKind::Function {
+        visit(&mut drop.name, Place::Existing);
+    }
+}
+
+fn of_insert(insert: &mut Insert, visit: Visit<'_>) {
+    visit(&mut insert.table, Place::Existing);
+    each_table(&mut *insert.source, visit);
+}
+
+fn of_write(write: &mut Write, visit: Visit<'_>) {
+    let Write { verb, with, table, alias, assignments, from, filter, returning, locked } = write;
+    let written: Ident = table.clone();
+    visit(table, Place::Existing);
+    if table.value != written.value {
+        alias.get_or_insert(written);
+    }
+    if let Some(with) = with {
+        each_table_in(with, visit);
+    }
+    if let Verb::Insert(insert, _) = verb {
+        insert.table.clone_from(table);
+        each_table_after(with.as_ref(), &mut *insert.source, visit);
+    }
+    each_table_after(with.as_ref(), assignments, visit);
+    each_table_after(with.as_ref(), from, visit);
+    each_table_after(with.as_ref(), filter, visit);
+    each_table_after(with.as_ref(), returning, visit);
+    each_table(locked, visit);
+}
+
+fn of_table_command(command: &mut TableCommand, visit: Visit<'_>) {
+    match command {
+        TableCommand::CreateAs { table, query, order: _ } => {
+            of_table(table, visit);
+            each_table(&mut **query, visit);
+        }
+        TableCommand::Alter(table, _) | TableCommand::Maintain(table, _) => {
+            visit(&mut table.name, Place::Existing);
+        }
+        TableCommand::Purge { drop, cascades: _ } => of_drop(drop, visit),
+        TableCommand::Write(write) => of_write(write, visit),
+        TableCommand::Comment { relation, .. } => visit(relation, Place::Existing),
+        TableCommand::Copy { query, .. } => each_table(&mut **query, visit),
+    }
+}
+
+fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
+    match command {
+        ViewCommand::Create(create, _) => of_view(create, visit),
+        ViewCommand::Drop { view, .. } | ViewCommand::Alter(view, _) => {
+            visit(&mut view.name, Place::Existing);
+        }
+        ViewCommand::DropWithDependents(drop) => of_drop(drop, visit),
+        ViewCommand::Subscribe(name)
+        | ViewCommand::Index(
+            IndexCommand::Create { relation: name, .. } | IndexCommand::Show(Some(name)),
+        ) => visit(name, Place::Existing),
+        ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(None))
+        | ViewCommand::Show
+        | ViewCommand::Flush => {}
+    }
+}
+
+fn of_catalog_command(command: &mut CatalogCommand, visit: Visit<'_>) {
+    match command {
+        CatalogCommand::Move { relation, .. }
+        | CatalogCommand::SetOwner { object: Object::Relation(relation), .. } => {
+            visit(&mut relation.name, Place::Existing);
+        }
+        CatalogCommand::Grant(grant) => {
+            if let Granted::Relations(names) = &mut grant.on {
+                for name in names {
+                    visit(name, Place::Existing);
+                }
+            }
+        }
+        CatalogCommand::SetOwner { object: Object::Schema(_), .. }
+        | CatalogCommand::CreateSchema { .. }
+        | CatalogCommand::DropSchema { .. }
+        | CatalogCommand::RenameSchema { .. }
+        | CatalogCommand::Use(_)
+        | CatalogCommand::ShowIn(..)
+        | CatalogCommand::CreateRole { .. }
+        | CatalogCommand::DropRole { .. }
+        | CatalogCommand::Show(_) => {}
+    }
+}

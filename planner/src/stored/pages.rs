@@ -1,0 +1,175 @@
+//! Stores a large catalog in pages, so that a change does not write all of it again.
+//!
+//! The *head* is the catalog's document. It has the objects that have changed lately, and names the
+//! *pages*: immutable documents with the other objects, each for a range of ids. When the head is
+//! full, the pages of its objects are replaced. Replacing the head commits a change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use imbl::OrdMap;
+use rainstorm_base::ids::unique_id;
+use rainstorm_functions::Registry;
+use serde::{Deserialize, Serialize};
+
+use super::document::{Document, Encoded, VERSION, VERSION_WITH_TIMELINE};
+use super::{document_of, invalid};
+use crate::catalog::{Catalog, Difference, Namespace};
+use crate::error::SqlErrors;
+
+/// The most changed objects in the head.
+const HEAD_OBJECTS_MAX: usize = 64;
+const PAGE_OBJECTS_MAX: usize = 256;
+
+/// The file with the objects from an id up to the first of the next page.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Page {
+    first_id: u64,
+    file: String,
+}
+
+/// How one version of a catalog is stored. Clones share the texts of the objects.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct StoredCatalog {
+    objects: OrdMap<u64, Encoded>,
+    pages: Vec<Page>,
+    /// The ids of the objects that differ from their pages, including dropped ones.
+    changed: BTreeSet<u64>,
+}
+
+/// The files that store a change, in the order in which they are written or deleted.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct CatalogFiles {
+    /// The names and the texts of the new pages.
+    pub pages: Vec<(String, String)>,
+    /// The text of the head.
+    pub head: String,
+    /// The names of the pages that the head no longer has.
+    pub obsolete: Vec<String>,
+}
+
+impl StoredCatalog {
+    /// Returns the names of the pages of a head.
+    ///
+    /// # Errors
+    /// If the text has a newer format, or is damaged.
+    pub fn pages_of(head: &str) -> Result<Vec<String>, SqlErrors> {
+        let pages = document_of(head)?.into_iter().flat_map(|document| document.pages);
+        Ok(pages.map(|page| page.file).collect())
+    }
+
+    /// Describes a catalog that is stored as one document.
+    #[must_use]
+    pub fn without_pages(catalog: &Catalog) -> Self {
+        let objects = encoded(catalog);
+        Self { changed: objects.keys().copied().collect(), objects, pages: Vec::new() }
+    }
+
+    /// Loads a catalog from its head and the texts of its pages.
+    pub(crate) fn load(
+        functions: &Registry,
+        head: &str,
+        pages: &[String],
+    ) -> Result<(Catalog, Self), SqlErrors> {
+        let Some(mut head) = document_of(head)?.filter(|head| !head.pages.is_empty()) else {
+            let catalog = super::catalog(functions, head)?;
+            let stored = Self::without_pages(&catalog);
+            return Ok((catalog, stored));
+        };
+        let mut objects = BTreeMap::new();
+        for (page, text) in head.pages.iter().zip(pages) {
+            let named = |reason: String| invalid(format!("page {}: {reason}", page.file));
+            let document = document_of(text).map_err(|it| named(super::load::reason(&it)))?;
+            let document = document.filter(|document| document.next_id <= head.next_id);
+            let document =
+                document.ok_or_else(|| named("it is not a page of this catalog".into()))?;
+            objects.extend(document.objects.into_iter().map(|object| (object.id, object)));
+        }
+        let mut changed = BTreeSet::from_iter(std::mem::take(&mut head.dropped));
+        objects.retain(|id, _| !changed.contains(id));
+        changed.extend(head.objects.iter().map(|object| object.id));
+        objects.extend(head.objects.drain(..).map(|object| (object.id, object)));
+        let pages = std::mem::take(&mut head.pages);
+        let catalog = Document { objects: objects.into_values().collect(), ..head }.load(functions);
+        let objects = encoded(&catalog);
+        Ok((catalog, Self { objects, pages, changed }))
+    }
+
+    /// Returns how a later version of its catalog is stored, and the files to get there.
+    #[must_use]
+    pub fn next(&self, before: &Catalog, after: &Catalog) -> (Self, CatalogFiles) {
+        let (mut next, mut files) = (self.clone(), CatalogFiles::default());
+        next.update(before, after);
+        if next.changed.len() > HEAD_OBJECTS_MAX {
+            next.replace_pages(after.next_id(), &mut files);
+        }
+        let is_dropped = |id: &u64| !next.pages.is_empty() && !next.objects.contains_key(id);
+        let dropped = next.changed.iter().copied().filter(is_dropped).collect();
+        let head = Document { pages: next.pages.clone(), dropped, ..after.head() };
+        let objects = next.changed.iter().filter_map(|id| next.objects.get(id));
+        let is_plain = head.pages.is_empty()
+            && head.default_grants.is_empty()
+            && objects.clone().all(|object| !object.has_grants);
+        files.head = head.to_text(if is_plain { VERSION_WITH_TIMELINE } else { VERSION }, objects);
+        (next, files)
+    }
+
+    /// Encodes the objects that differ between two versions.
+    fn update(&mut self, before: &Catalog, after: &Catalog) {
+        let differences = after.differences_since(before);
+        let unreadable = before.ordered_unreadable().iter();
+        let removed = unreadable.filter(|it| !after.ordered_unreadable().contains(it));
+        for id in differences.iter().filter_map(|it| it.former_id).chain(removed.map(|it| it.0)) {
+            self.objects.remove(&id);
+            self.changed.insert(id);
+        }
+        let mut names = BTreeSet::new();
+        for Difference { namespace, name, former_id, .. } in &differences {
+            names.insert((*namespace, name.as_str()));
+            if *former_id != after.id(*namespace, name) {
+                // Their dependencies have changed.
+                let users = after.mentioning(Namespace::Relation, name);
+                names.extend(users.into_iter().map(|user| (Namespace::Relation, user)));
+            }
+        }
+        for object in names.into_iter().filter_map(|it| after.encode(it.0, it.1, VERSION)) {
+            self.changed.insert(object.id);
+            self.objects.insert(object.id, object);
+        }
+        if self.pages.is_empty() {
+            self.changed.retain(|id| self.objects.contains_key(id));
+        }
+    }
+
+    /// Moves the changed objects into new pages.
+    fn replace_pages(&mut self, next_id: u64, files: &mut CatalogFiles) {
+        let (changed, former) =
+            (std::mem::take(&mut self.changed), std::mem::take(&mut self.pages));
+        let boundaries = former.iter().skip(1).map(|page| page.first_id);
+        let bounds: Vec<_> = [0].into_iter().chain(boundaries).chain([u64::MAX]).collect();
+        for (index, ids) in bounds.windows(2).map(|it| it[0]..it[1]).enumerate() {
+            if changed.range(ids.clone()).next().is_none() {
+                self.pages.extend(former.get(index).cloned());
+                continue;
+            }
+            files.obsolete.extend(former.get(index).map(|page| page.file.clone()));
+            let objects: Vec<_> = self.objects.range(ids).map(|(_, object)| object).collect();
+            for objects in objects.chunks(PAGE_OBJECTS_MAX) {
+                let (first_id, document) =
+                    (objects[0].id, Document { next_id, ..Document::default() });
+                let file = format!("{first_id}-{}", unique_id().simple());
+                files
+                    .pages
+                    .push((file.clone(), document.to_text(VERSION, objects.iter().copied())));
+                self.pages.push(Page { first_id, file });
+            }
+        }
+    }
+}
+
+fn encoded(catalog: &Catalog) -> OrdMap<u64, Encoded> {
+    catalog.encode_all(VERSION).into_iter().map(|object| (object.id, object)).collect()
+}
