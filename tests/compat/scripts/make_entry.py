@@ -33,6 +33,9 @@ def started(binary: Path, scenario: Scenario) -> Iterator[Cluster]:
     # A submitted job stores the directory of its script, so that directory must be neutral.
     with tempfile.TemporaryDirectory(prefix="compat-", dir="/tmp") as directory:
         cluster = Cluster(binary, Path(directory))
+        if scenario.secrets_key:
+            cluster.write("input/secrets.key", scenario.secrets_key)
+            cluster.environment["RAINSTORM_SECRETS_KEY_FILE"] = "input/secrets.key"
         try:
             cluster.start(scenario.masters, scenario.has_users)
             yield cluster

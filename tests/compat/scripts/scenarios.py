@@ -36,6 +36,8 @@ class Scenario:
     kept: Sequence[str] = ()
     # Whether any command runs as a user.
     has_users = False
+    # The key that encrypts secrets, which is kept in `input/secrets.key`.
+    secrets_key = ""
 
     def __init__(self, name: str, running: Sequence[Job] = ()) -> None:
         self.name = name
@@ -580,6 +582,53 @@ class PostgresDialect(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in ("notes", "halves", "tags")}
 
 
+class Grants(Scenario):
+    """Schemas, grants, a catalog in pages, a renamed input, an encrypted secret and intervals."""
+
+    crashes = True
+    has_users = True
+    secrets_key = "a key that is only for the compatibility corpus"
+    secret = "CREATE SECRET pass AS 'correct horse'"
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(";".join(f"CREATE VIEW v{n} AS SELECT {n} AS n" for n in range(70)))
+        cluster.sql(f"""{self.secret}; DROP VIEW v3;
+            CREATE USER nan PASSWORD 'nan-password' ROLE none;
+            CREATE SCHEMA shop; CREATE ROLE staff; GRANT staff TO nan;
+            GRANT USAGE ON SCHEMA shop TO staff;
+            ALTER DEFAULT PRIVILEGES IN SCHEMA shop GRANT SELECT ON TABLES TO staff;
+            ALTER DEFAULT PRIVILEGES GRANT INSERT ON TABLES TO nan;
+            CREATE TABLE shop.sales (n INT); INSERT INTO shop.sales VALUES (1), (2);
+            CREATE MATERIALIZED VIEW shop.total AS SELECT SUM(sales.n) AS n FROM shop.sales;
+            CREATE TABLE shop.ticks (n INT)
+            WITH ('connector' = 'datagen', 'rows-per-second' = '1')""")
+        cluster.sql("ALTER TABLE shop.sales RENAME TO orders")
+        cluster.sql("""CREATE TABLE waits (d INTERVAL);
+            INSERT INTO waits VALUES (INTERVAL '1 month -2 days 3 microseconds'), (NULL);
+            ALTER TABLE waits COMPACT; INSERT INTO waits VALUES (INTERVAL '25' HOUR)""")
+        job = "CREATE TABLE sink (n INT) WITH ('connector' = 'blackhole')"
+        cluster.write("scripts/copy.sql", f"USE shop; {job}; INSERT INTO sink SELECT n FROM ticks")
+        cluster.run("submit", "scripts/copy.sql")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {
+            "grants": query("SHOW GRANTS"),
+            "views": query("SHOW VIEWS LIKE 'v_'"),
+            "waits": query("SELECT * FROM waits"),
+        }
+
+    def commands(self) -> list[Command]:
+        insert = "INSERT INTO shop.orders VALUES (4); FLUSH"
+        return [["@nan", "sql", "-c", insert], ["sql", "-c", self.secret]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the view, and the job never finishes."""
+
+    def final_checks(self) -> dict[str, Command]:
+        running = "SELECT name FROM rainstorm.jobs WHERE name = 'copy' AND state = 'running'"
+        return {"total": ["@nan", *query("SELECT * FROM shop.total")], "job": query(running)}
+
+
 class Views(Scenario):
     """Materialized views over tables without a connector, and a job, which a user owns."""
 
@@ -775,6 +824,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
+        Grants("grants"),
         Views("views"),
         RunningViews("running_views"),
         Tokens("tokens"),
