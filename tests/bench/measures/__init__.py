@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from ..engines.rainstorm import Runner
 from ..results import Figure
 from . import (
+    catalog,
     delay,
     hot_key,
     json_files,
@@ -45,6 +46,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "views": ("a materialized view", views.measure),
     "timeline": ("tables and views", timeline.measure),
     "many-views": ("small views of one table; the rows are views", many_views.measure),
+    "catalog": ("time of DDL with 5,000 objects over 50", catalog.measure),
     "kafka-view": ("a view of a topic: rows per second", kafka_view.measure),
     "tpch": ("TPC-H as materialized views", tpch_views.measure),
     "tables": ("a table after many checkpoints", tables.measure),
