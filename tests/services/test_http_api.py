@@ -260,6 +260,27 @@ def test_roles_and_tokens_apply_to_every_route(rainstorm, api):
     assert token[:40] not in rainstorm.run("fs", "cat", "/catalog/_users") + rainstorm.run("logs")
 
 
+def test_grants_apply_to_every_route(rainstorm, api):
+    api.sql("""CREATE SCHEMA s; CREATE TABLE s.posted (n INT) WITH ('connector' = 'http');
+        CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM s.posted""")
+    rainstorm.sql("CREATE USER nan PASSWORD 'pw' ROLE none")
+    nan = Api(api.url, ("nan", "pw"))
+    bodies = {"statements": {"sql": "SELECT * FROM total"}, "streams": {"sql": "SUBSCRIBE total"}}
+    bodies["jobs"] = {"name": "copy", "sql": COPY}
+    for path, methods in nan.get("openapi.json")["paths"].items():
+        route = path.removeprefix("/api/v1/").format(id="any", name="s.posted")
+        for method in methods if route not in ("openapi.json", "session") else []:
+            body = {"json": bodies.get(route, {"n": 1})} if method == "post" else {}
+            query = {"params": {"path": "a"}} if route == "files/content" else {}
+            response = nan.request(method, route, **body, **query)
+            assert refusal(response) == (403, "permission_denied"), path
+    assert nan.request("GET", "/metrics").status_code == 403
+    rainstorm.sql("GRANT USAGE ON SCHEMA s TO nan; GRANT INSERT ON s.posted TO nan")
+    result(nan.post("s.posted", '{"n": 7}'))
+    rainstorm.sql("GRANT SELECT ON total TO nan")
+    assert nan.sql("FLUSH; SELECT * FROM total") == [[7]]
+
+
 def test_foreign_hosts_and_other_sites_are_refused(rainstorm):
     rainstorm.master_flags = ["--allowed-hosts", "db.example.com"]
     rainstorm.start_cluster()

@@ -1,0 +1,105 @@
+"""pg_dump, and the drivers of Node.js and Go, work with a port that has the dialect `postgres`."""
+
+import json
+import os
+import shutil
+import subprocess
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import psycopg
+import pytest
+from database import Database
+from host import CACHE, HERE, TIMEOUT_SECONDS
+
+SHOP = """
+CREATE SCHEMA "Shop";
+CREATE ROLE staff;
+CREATE TABLE "Shop".orders (
+  id serial PRIMARY KEY, note text NOT NULL DEFAULT 'none', price numeric(10, 2) CHECK (price > 0),
+  tags text[], doc jsonb, token uuid, at timestamptz, bytes bytea);
+CREATE TABLE plain (n bigint, day date);
+COMMENT ON TABLE plain IS 'It''s plain';
+INSERT INTO "Shop".orders (note, price, tags, doc, token, at, bytes) VALUES
+  (E'a\\tb', 2.5, '{x,NULL}', '{"n": 1}', gen_random_uuid(), '2020-01-02 03:04:05+01', '\\x00ff'),
+  ('', NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO plain VALUES (1, '2020-01-02'), (NULL, NULL);
+CREATE VIEW z_totals AS SELECT sum(price) AS total, max(n) AS n FROM "Shop".orders, plain;
+CREATE VIEW a_doubled AS SELECT 2 * total AS total FROM z_totals;
+CREATE MATERIALIZED VIEW counts AS SELECT n, count(*) FROM plain GROUP BY n;
+CREATE TABLE ticks (n int) WITH ('connector' = 'datagen');
+GRANT SELECT ON plain TO staff"""
+
+
+@pytest.fixture
+def url(rainstorm):
+    rainstorm.environment["RAINSTORM_PG_DIALECT"] = "postgres"
+    return f"postgresql://app@127.0.0.1:{Database(rainstorm).ports['m1']}/rainstorm"
+
+
+def run(*command, **options):
+    result = subprocess.run(
+        command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False, **options
+    )
+    assert result.returncode == 0, result.stderr
+    return result
+
+
+def environment_with(program, package):
+    """Returns an environment whose PATH has a program, which is installed if it is missing."""
+    prefix = CACHE / package
+    if not shutil.which(program) and not (prefix / "bin" / program).exists():
+        channel = ["--override-channels", "-c", "conda-forge"]
+        run("micromamba", "create", "-q", "-y", "-p", prefix, *channel, package)
+    return os.environ | {"PATH": f"{os.environ['PATH']}:{prefix / 'bin'}", "TZ": "UTC"}
+
+
+def check_orders(output):
+    found = json.loads(output)
+    (order,) = found["rows"]
+    assert found["code"] == "23505"
+    assert (order["id"], order["tags"], order["doc"]) == (3, ["a", None], {"n": 3})
+    assert Decimal(order["price"]) == Decimal("2.5")
+    assert datetime.fromisoformat(order["at"]) == datetime(2020, 1, 2, 3, 4, 5, 6000, tzinfo=UTC)
+
+
+def test_node_postgres(url, tmp_path):
+    options = {"cwd": tmp_path, "env": environment_with("npm", "nodejs")}
+    shutil.copy(HERE / "clients" / "orders.mjs", tmp_path)
+    run("npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", "pg@8.16.3", **options)
+    check_orders(run("node", "orders.mjs", url, **options).stdout)
+
+
+def test_pgx(url, tmp_path):
+    environment = environment_with("go", "go-nocgo") | {"CGO_ENABLED": "0", "GONOSUMDB": "*"}
+    options = {"cwd": tmp_path, "env": environment}
+    shutil.copy(HERE / "clients" / "orders.go", tmp_path)
+    run("go", "mod", "init", "orders", **options)
+    run("go", "get", "github.com/jackc/pgx/v5/pgxpool@v5.13.0", **options)
+    check_orders(run("go", "run", ".", url, **options).stdout)
+
+
+def test_a_dump_restores_in_postgresql(url, postgres):
+    queries = ['TABLE "Shop".orders', "TABLE plain", "TABLE a_doubled", "TABLE counts"]
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute(SHOP)
+        expected = [sorted(connection.execute(query).fetchall(), key=str) for query in queries]
+    dump = run("pg_dump", "--no-owner", url)
+    assert "lacks these tables, which have connectors: public.ticks" in dump.stderr
+    assert "lacks the identity of columns" in dump.stderr
+    postgres.sql("CREATE ROLE staff")
+    postgres.sql("CREATE DATABASE restored")
+    restored = f"{postgres.address} dbname=restored"
+    run("psql", "-X", "-v", "ON_ERROR_STOP=1", restored, input=dump.stdout)
+    with psycopg.connect(restored, autocommit=True) as copy:
+        assert [sorted(copy.execute(query).fetchall(), key=str) for query in queries] == expected
+        facts = (
+            "obj_description('plain'::regclass), has_table_privilege('staff', 'plain', 'SELECT')"
+        )
+        assert copy.execute(f"SELECT {facts}").fetchall() == [("It's plain", True)]
+        insert = 'INSERT INTO "Shop".orders (id, price) VALUES (%s, %s) RETURNING note'
+        assert copy.execute(insert, [3, 1]).fetchall() == [("none",)]
+        with pytest.raises(psycopg.errors.UniqueViolation):
+            copy.execute(insert, [1, 1])
+        with pytest.raises(psycopg.errors.CheckViolation):
+            copy.execute(insert, [4, 0])
