@@ -27,6 +27,15 @@ INSERT INTO plain VALUES (1, '2020-01-02'), (NULL, NULL);
 CREATE VIEW z_totals AS SELECT sum(price) AS total, max(n) AS n FROM "Shop".orders, plain;
 CREATE VIEW a_doubled AS SELECT 2 * total AS total FROM z_totals;
 CREATE MATERIALIZED VIEW counts AS SELECT n, count(*) FROM plain GROUP BY n;
+CREATE VIEW swapped (n, day) AS SELECT day, n FROM plain;
+CREATE VIEW days AS SELECT n FROM swapped;
+CREATE TABLE filled (
+  day date DEFAULT '2024-01-01' CHECK (day > '2020-01-01'), doc jsonb DEFAULT '{}',
+  at timestamptz DEFAULT '2020-01-01 10:00', ago timestamptz DEFAULT '2020-01-01 10:00+02',
+  clock time DEFAULT '10:00', bytes bytea DEFAULT '\\x00', token uuid DEFAULT gen_random_uuid(),
+  tags text[] DEFAULT '{}', span interval DEFAULT '1 day' CHECK (span > '1 hour'),
+  ratio float8 DEFAULT '0.5', code text DEFAULT 'x1' CHECK (code ~ '^x'), id int);
+INSERT INTO filled (id) VALUES (1);
 CREATE TABLE ticks (n int) WITH ('connector' = 'datagen');
 GRANT SELECT ON plain TO staff"""
 
@@ -81,6 +90,7 @@ def test_pgx(url, tmp_path):
 
 def test_a_dump_restores_in_postgresql(url, postgres):
     queries = ['TABLE "Shop".orders', "TABLE plain", "TABLE a_doubled", "TABLE counts"]
+    queries += ["TABLE days", "TABLE filled"]
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute(SHOP)
         expected = [sorted(connection.execute(query).fetchall(), key=str) for query in queries]
@@ -97,6 +107,9 @@ def test_a_dump_restores_in_postgresql(url, postgres):
             "obj_description('plain'::regclass), has_table_privilege('staff', 'plain', 'SELECT')"
         )
         assert copy.execute(f"SELECT {facts}").fetchall() == [("It's plain", True)]
+        copy.execute("INSERT INTO filled (id) VALUES (1)")
+        defaults = "SELECT DISTINCT to_jsonb(filled) - 'token', token IS NULL FROM filled"
+        assert len(copy.execute(defaults).fetchall()) == 1
         insert = 'INSERT INTO "Shop".orders (id, price) VALUES (%s, %s) RETURNING note'
         assert copy.execute(insert, [3, 1]).fetchall() == [("none",)]
         with pytest.raises(psycopg.errors.UniqueViolation):

@@ -84,7 +84,8 @@ impl<'a> Text<'a> {
 
     /// Returns the edit that gives the table at a position an alias.
     fn alias(&self, position: usize, alias: &str, is_postgres: bool) -> Option<(Span, String)> {
-        let ends = self.tokens[position..].iter().take(ALIAS_DISTANCE_MAX).map(|it| it.span.end);
+        let tokens = self.tokens[position..].iter().take(ALIAS_DISTANCE_MAX);
+        let ends = tokens.filter(|it| it.token != Token::Period).map(|it| it.span.end);
         let mut edits = ends.map(|end| (Span::new(end, end), format!(" AS {}", name_sql(alias))));
         edits.find(|edit| parse_script_in(&self.edited(vec![edit.clone()]), is_postgres).is_ok())
     }

@@ -13,6 +13,7 @@
 mod context;
 mod datum;
 mod dump;
+mod dump_sql;
 mod empty_tables;
 mod error;
 mod functions;

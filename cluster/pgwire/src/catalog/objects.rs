@@ -54,7 +54,7 @@ pub(super) struct Object {
     /// The tables and views that a view reads, as the planner names them.
     pub(super) inputs: Vec<String>,
     /// The names and the conditions of its CHECK constraints.
-    checks: Vec<(String, String)>,
+    pub(super) checks: Vec<(String, String)>,
     pub(super) has_indexes: bool,
 }
 

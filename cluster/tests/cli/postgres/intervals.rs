@@ -57,6 +57,28 @@ async fn a_view_stores_and_groups_by_intervals() {
 }
 
 #[tokio::test]
+async fn a_group_keeps_its_months() {
+    let server = start_postgres().await;
+    let mut raw = server.raw().await;
+    raw.rows("CREATE TABLE plans (period interval)").await;
+    raw.rows("INSERT INTO plans VALUES ('1 year'), ('1 mon'), ('1 mon'), (NULL)").await;
+    for query in [
+        "SELECT DISTINCT period FROM plans",
+        "SELECT period FROM plans GROUP BY period HAVING count(*) > 0",
+        "SELECT period FROM plans UNION SELECT interval '1 year'",
+        "SELECT period FROM plans EXCEPT SELECT interval '1 day'",
+    ] {
+        raw.query(&format!("CREATE MATERIALIZED VIEW periods AS {query}")).await;
+        for from in [&format!("({query}) AS q"), "periods"] {
+            let sql = format!("SELECT period, date '2024-01-31' + period FROM {from} ORDER BY 1");
+            let expected = ["1 mon|2024-02-29 00:00:00", "1 year|2025-01-31 00:00:00", "∅|∅"];
+            assert_eq!(raw.rows(&sql).await, expected, "{sql}");
+        }
+        raw.query("DROP MATERIALIZED VIEW periods").await;
+    }
+}
+
+#[tokio::test]
 async fn other_dialects_store_intervals_and_keys_or_connectors_do_not() {
     let server = start(&[]).await;
     let mut raw = server.raw().await;

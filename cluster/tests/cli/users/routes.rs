@@ -86,7 +86,6 @@ async fn every_method_is_closed_unless_it_is_meant_for_readers() {
         assert_eq!(call(&public, path, None).await, Code::Unauthenticated, "{path}");
         let expected = if FOR_READERS.contains(&path) { Code::Ok } else { Code::PermissionDenied };
         assert_eq!(call(&public, path, Some("rae")).await, expected, "{path}");
-        let expected = if path.ends_with("/ListJobs") { Code::PermissionDenied } else { expected };
         assert_eq!(call(&public, path, Some("nan")).await, expected, "{path}");
     }
     // The port of the nodes takes no passwords.

@@ -8,11 +8,11 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
-    Aggregate, Expr, LogicalPlan, Projection, Window, WindowFunctionDefinition,
+    Aggregate, Expr, LogicalPlan, Projection, Window, WindowFunctionDefinition, ident,
 };
 use sqlparser::tokenizer::Span;
 
-use super::{Equality, Equivalence, call, equivalence};
+use super::{Equality, Equivalence, call, equivalence, is_call, is_interval};
 use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 
@@ -71,8 +71,27 @@ impl Equality {
         let more = schema.fields().len().saturating_sub(kinds.len());
         let place = kinds.len() - calls.len();
         kinds.splice(place..place, std::iter::repeat_n(Call::Same, more));
+        let mut shown: Vec<_> = schema.iter().map(Expr::from).collect();
+        let count = calls.len();
+        for (index, key) in group_expr.iter().enumerate() {
+            let Some(least) = self.least.as_ref().filter(|_| is_interval(key, input.schema())) else {
+                continue;
+            };
+            if !is_call(key, &self.in_days) {
+                let (name, (qualifier, field)) =
+                    (format!("__interval_{index}"), schema.qualified_field(index));
+                calls.push(least.call(vec![call(&self.key, unaliased(key).clone())]).alias(&name));
+                kinds.push(Call::Key);
+                shown[index] = ident(name).alias_qualified(qualifier.cloned(), field.name());
+            }
+        }
+        let has_shown = calls.len() > count;
         let plan = LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(input), groups, calls)?);
-        self.without_keys(plan, &kinds).map(Transformed::yes)
+        let mut plan = self.without_keys(plan, &kinds)?;
+        if has_shown {
+            plan = LogicalPlan::Projection(Projection::try_new(shown, Arc::new(plan))?);
+        }
+        Ok(Transformed::yes(plan))
     }
 
     pub(super) fn of_window(&self, window: Window) -> Result<Transformed<LogicalPlan>> {

@@ -3,7 +3,8 @@
 //! - Intervals compare by length, with 30-day months and 24-hour days, as in PostgreSQL. Arrow
 //!   compares months, then days, then nanoseconds, so 36 hours would be less than a day.
 //!   Comparisons and sorts therefore use the length, grouping uses the interval converted to days,
-//!   and MIN and MAX use a key that contains the interval.
+//!   and MIN and MAX use a key that contains the interval. In the dialect `postgres`, a group shows
+//!   the MIN of its intervals, so that a month stays a month.
 //! - 0.0 equals -0.0, and all NaNs are equal. DataFusion distinguishes the zeros everywhere except
 //!   in comparison operators, so such values are mapped to one representative first.
 //! - ROWs and arrays follow the order of ORDER BY in every function that picks among them.
@@ -22,8 +23,9 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
-    Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr, lit,
+    Aggregate, AggregateUDF, Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr, lit,
 };
+use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::{
     EQUAL_FLOATS, EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH,
     INTERVAL_OF_KEY, Registry, SORT_KEY, holds_floats,
@@ -44,6 +46,8 @@ pub(crate) struct Equality {
     sort_key: Arc<ScalarUDF>,
     first_in_order: Arc<ScalarUDF>,
     array: Arc<ScalarUDF>,
+    /// MIN, if a group shows one of its own intervals.
+    least: Option<Arc<AggregateUDF>>,
 }
 
 /// The kinds of values that can be equal and have different representations.
@@ -60,7 +64,7 @@ impl Equality {
     ///
     /// # Errors
     /// If the registry lacks one of them.
-    pub(crate) fn new(functions: &Registry) -> Result<Self> {
+    pub(crate) fn new(functions: &Registry, dialect: Dialect) -> Result<Self> {
         Ok(Self {
             length: functions.udf(INTERVAL_LENGTH)?,
             key: functions.udf(INTERVAL_KEY)?,
@@ -71,6 +75,7 @@ impl Equality {
             sort_key: functions.udf(SORT_KEY)?,
             first_in_order: functions.udf(FIRST_IN_ORDER)?,
             array: functions.udf("make_array")?,
+            least: (dialect == Dialect::Postgres).then(|| functions.udaf("min")).transpose()?,
         })
     }
 
@@ -199,6 +204,12 @@ impl Equality {
 
     /// Canonicalizes the columns of a DISTINCT.
     fn of_distinct(&self, input: Arc<LogicalPlan>) -> Result<Transformed<LogicalPlan>> {
+        let fields = input.schema().fields();
+        if self.least.is_some() && fields.iter().any(|field| is_interval_type(field.data_type())) {
+            let keys = input.schema().iter().map(Expr::from).collect();
+            let grouped = self.of_aggregate(Aggregate::try_new(input, keys, Vec::new())?)?;
+            return Ok(Transformed::yes(grouped.data));
+        }
         let is_done = |index: usize, function: &Arc<ScalarUDF>| match input.as_ref() {
             LogicalPlan::Projection(projection) => is_call(&projection.expr[index], function),
             _ => false,
