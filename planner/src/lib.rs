@@ -57,13 +57,13 @@ mod inspect;
 mod interval;
 mod lower;
 mod managed;
-mod names;
 mod normalize;
 mod options;
 mod parse;
 pub mod passwords;
 mod planner;
 pub mod prepared;
+mod privileges;
 mod query;
 mod rejects;
 mod resolve;
@@ -86,10 +86,10 @@ mod walk;
 #[doc(hidden)]
 pub mod write;
 
-#[doc(hidden)]
-pub use access::{Accounts, Needs};
 pub use explain::annotated_graph;
 pub use planner::Planner;
+#[doc(hidden)]
+pub use privileges::{Accounts, Needs};
 #[doc(hidden)]
 pub use stored::{CatalogFiles, StoredCatalog};
 // Linking the engine registers the built-in connectors and formats.

@@ -3,43 +3,31 @@
 //! A statement is checked before it is planned, because planning may read files. Only what the user
 //! has written is checked: a table or view of an admin lends its access to everyone who may query it.
 //!
-//! - `accounts`, `holder`: the users, and the privileges that each has
 //! - `statements`, `catalog`: what each statement needs, and its parts that are checked
-//! - `reading`: the tables that a query reads, which are checked while it is planned
-//! - `needs`: the privileges that are checked again later
 //! - `changes`: compares the catalog before and after a definition, and records owners
 //! - `queries`: the paths and hints in a query
 //! - `options`: the options of tables and hints, and settings
 //!
 //! The caller knows the owners of jobs, and checks them.
 
-mod accounts;
 mod catalog;
 mod changes;
-mod holder;
-mod needs;
 mod options;
 mod queries;
-mod reading;
 mod statements;
 
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
-pub use self::accounts::Accounts;
 pub(crate) use self::changes::record_owners;
-pub(crate) use self::holder::{Holder, roles_of};
-pub use self::needs::Needs;
-pub(crate) use self::reading::{as_owner_of, as_user, check_read, is_visible, unrestricted};
 pub(crate) use self::statements::reads_no_rows;
-use crate::error::{SqlError, SqlErrorCode};
+use crate::error::SqlError;
+use crate::privileges::{Checked, Holder, Needs, denied};
 use crate::session::Session;
 use crate::user::User;
 
 /// The words that name the session's user.
 pub(crate) const CURRENT_USER: [&str; 3] = ["current_user", "session_user", "current_role"];
-
-type Checked = Result<(), SqlError>;
 
 /// The rights of a user who is not an admin, in a session.
 #[derive(Clone, Copy)]
@@ -49,10 +37,6 @@ pub(crate) struct Rights<'a> {
     pub(crate) needs: &'a Needs,
     pub(crate) session: &'a Session,
     pub(crate) functions: &'a Registry,
-}
-
-fn denied(span: Span, reason: &str) -> SqlError {
-    SqlError::at(SqlErrorCode::PermissionDenied, span, format!("permission denied: {reason}"))
 }
 
 fn only_admins(span: Span, action: &str) -> SqlError {

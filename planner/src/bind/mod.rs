@@ -71,12 +71,12 @@ use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
-use crate::access;
 use crate::catalog::{Relation, RelationKind, ViewDefinition, followed};
 use crate::coerce::decimals::DecimalOperations;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
+use crate::privileges;
 use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
 use crate::session::QueryContext;
 use crate::settings::{Overflow, RuntimeMode};
@@ -329,7 +329,7 @@ impl<'a> Binder<'a> {
         if semantics != outer {
             return self.pinned_plan(semantics, |binder| binder.view_plan(view));
         }
-        let _owner = access::as_owner_of(view);
+        let _owner = privileges::as_owner_of(view);
         let in_view = |cause| fail(ViewError { view: view.name.clone(), cause });
         let context = QueryContext { base_directory: None, ..self.context };
         let query = Query { settings: None, ..(*view.query).clone() };
@@ -377,7 +377,7 @@ impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         let relation = self.context.session.relation(name.table());
         // Name resolution has checked it too, but only here no table can be missed.
-        relation.map_or(Ok(()), access::check_read).map_err(fail)?;
+        relation.map_or(Ok(()), privileges::check_read).map_err(fail)?;
         match relation.map(Relation::kind) {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
             Some(RelationKind::Table(table)) => {

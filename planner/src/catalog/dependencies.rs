@@ -10,7 +10,7 @@ use sqlparser::ast::{Expr, ObjectNamePart, Visit, VisitMut};
 
 use super::objects::in_namespace;
 use super::{Catalog, Namespace, Relation, RelationKind};
-use crate::names::{Place, each_table};
+use crate::parse::names::{Place, each_table};
 use crate::visit::visit_expressions;
 
 /// The options of a table that name another table.

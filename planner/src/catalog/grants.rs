@@ -9,51 +9,20 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 
 use super::objects::in_namespace;
-use super::{Catalog, Namespace, PUBLIC};
+use super::{Catalog, Namespace, PUBLIC, Privilege};
 
 /// The grantee that SQL calls PUBLIC.
 pub(crate) const EVERYONE: &str = "public";
-
-/// What a grant allows.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Privilege {
-    /// Reading a table or view.
-    Select,
-    /// Adding rows.
-    Insert,
-    /// Changing rows.
-    Update,
-    /// Removing rows.
-    Delete,
-    /// Removing all rows, or those of a partition.
-    Truncate,
-    /// Using the tables and views of a schema.
-    Usage,
-    /// Creating objects in a schema.
-    Create,
-    /// Having the privileges of a role.
-    Member,
-}
 
 impl Privilege {
     /// Returns the privileges that apply to the objects of a namespace.
     pub(crate) fn all_of(namespace: Namespace) -> &'static [Self] {
         match namespace {
-            Namespace::Relation => {
-                &[Self::Select, Self::Insert, Self::Update, Self::Delete, Self::Truncate]
-            }
-            Namespace::Schema => &[Self::Usage, Self::Create],
+            Namespace::Relation => Self::ON_RELATIONS,
+            Namespace::Schema => Self::ON_SCHEMAS,
             Namespace::Role => &[Self::Member],
             Namespace::Function => &[],
         }
-    }
-
-    /// Returns its keyword.
-    pub(crate) fn name(self) -> String {
-        format!("{self:?}").to_uppercase()
     }
 }
 

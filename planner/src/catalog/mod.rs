@@ -38,19 +38,17 @@ pub(crate) use self::attributes::{is_attribute, is_constraint};
 pub use self::changes::Difference;
 pub use self::changes::{Change, Namespace};
 pub(crate) use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
-#[doc(hidden)]
-pub use self::grants::Privilege;
 pub(crate) use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;
 pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};
 pub use self::objects::{Catalog, Unreadable};
-pub(crate) use self::schemas::{
-    DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public, short_name,
-};
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
+#[doc(hidden)]
+pub use crate::statement::Privilege;
+pub(crate) use crate::statement::{DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, short_name};
 use crate::statement::{Metadata, TableOption};
 
 /// The definition of a table: its columns, its connector and the connector's options.

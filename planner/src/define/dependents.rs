@@ -14,7 +14,7 @@ use crate::catalog::{
 use crate::error::{SqlError, SqlErrorCode};
 use crate::session::Session;
 use crate::statement::{Drop, ObjectKind};
-use crate::{access, query};
+use crate::{privileges, query};
 
 /// An object that a view may use, by its exact name.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ impl Definer<'_> {
     /// Returns the views of the shared catalog, materialized or not, that use an object directly or
     /// through plain views.
     pub(crate) fn dependents(&self, session: &Session, object: Dependency<'_>) -> Vec<Relation> {
-        let _others = access::unrestricted();
+        let _others = privileges::unrestricted();
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
         let materialized = object.materialized_views(&session.catalog);
         let depends = |relation: &&Relation| match relation {
@@ -71,7 +71,7 @@ impl Definer<'_> {
         changed: &[&str],
         span: Span,
     ) -> Result<(), SqlError> {
-        let _others = access::unrestricted();
+        let _others = privileges::unrestricted();
         let bind =
             |session: &Session, layer: &Catalog, name: &str| match layer.exact_relation(name)? {
                 Relation::View(view) => Some(query::view_schema(self.context(session), view, span)),

@@ -11,7 +11,7 @@ use crate::catalog::{
     ViewDefinition, full_name,
 };
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::names::{Place, renamed_text};
+use crate::parse::names::{Place, renamed_text};
 use crate::parse::parse_script_in;
 use crate::session::Session;
 use crate::statement::{CreateMode, Statement};

@@ -40,7 +40,7 @@ impl StatementParser<'_> {
         }
         let mut names = self.parse_parts()?;
         let column = is_column.then(|| names.pop()).flatten();
-        let Some(relation) = crate::names::joined(&names) else {
+        let Some(relation) = crate::parse::names::joined(&names) else {
             return Ok(self
                 .parser
                 .expected("the name of a table or view", self.parser.peek_token())?);

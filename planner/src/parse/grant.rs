@@ -5,8 +5,8 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
-use crate::catalog::{Namespace, Privilege};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::statement::Privilege;
 use crate::statement::{CatalogCommand, CreateMode, Grant, Granted, Listing, Statement};
 
 /// The privileges for features that do not exist. They are accepted and have no effect.
@@ -182,12 +182,12 @@ fn lower_case(mut name: Ident) -> Ident {
 
 /// Returns the privileges that a list of words names on some objects.
 fn privileges(words: &[Ident], on: &Granted) -> Result<Vec<Privilege>, SqlError> {
-    let (namespace, kind) = match on {
+    let (all, kind) = match on {
         Granted::Unrestricted(_) => return Ok(Vec::new()),
-        Granted::Schemas(_) => (Namespace::Schema, "a schema"),
-        _ => (Namespace::Relation, "a table or view"),
+        Granted::Schemas(_) => (Privilege::ON_SCHEMAS, "a schema"),
+        _ => (Privilege::ON_RELATIONS, "a table or view"),
     };
-    let (all, mut named) = (Privilege::all_of(namespace), Vec::new());
+    let mut named = Vec::new();
     for word in words {
         let name = word.value.to_uppercase();
         let meant: Vec<_> = all.iter().filter(|it| name == "ALL" || name == it.name()).collect();

@@ -22,6 +22,8 @@ use sqlparser::tokenizer::Span;
 
 use super::call;
 use crate::error::{SqlError, SqlErrorCode};
+use crate::settings::Settings;
+use crate::statement::CreateView;
 use crate::statement::TableOption;
 use crate::visit::visit_expressions;
 
@@ -188,5 +190,13 @@ fn text_of(expr: &Expr) -> Option<&str> {
     match &value.value {
         Value::SingleQuotedString(text) => Some(text),
         _ => None,
+    }
+}
+
+impl CreateView {
+    /// Returns whether its query is in PostgreSQL's dialect, in a session with these settings.
+    pub(crate) fn is_postgres(&self, settings: &Settings) -> bool {
+        Pin::of_query(&self.query).unwrap_or_default().within(settings.semantics()).dialect
+            == Dialect::Postgres
     }
 }

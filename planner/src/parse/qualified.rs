@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::catalog::short_name;
 use crate::error::{SqlError, unsupported};
-use crate::names::{Place, each_name, joined};
+use crate::parse::names::{Place, each_name, joined};
 use crate::statement::Statement;
+use crate::statement::short_name;
 
 /// Joins the parts of each table's name. If columns are named as `schema.table.column`, it returns the
 /// tokens without those schemas, to be parsed again. `inner` has its [`inner_names`].

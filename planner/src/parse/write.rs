@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{StatementParser, in_other_database};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::names::{each_table, joined};
+use crate::parse::names::{each_table, joined};
 use crate::statement::{OnConflict, Statement, TableCommand, Verb, Write};
 
 /// Returns INSERT, UPDATE or DELETE if the tokens are such a statement, possibly after WITH.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use super::ScriptPlanner;
 use super::writes::is_write;
-use crate::access::{self, Holder, Rights, record_owners};
+use crate::access::{self, Rights, record_owners};
 use crate::error::SqlErrors;
-use crate::names::SearchPath;
+use crate::privileges::{self, Holder};
+use crate::session::SearchPath;
 use crate::session::Session;
 use crate::statement::{ParsedStatement, Statement};
 use crate::user::{Role, SUBMITTER, User};
@@ -46,7 +47,7 @@ impl ScriptPlanner<'_> {
         statement: &Statement,
     ) -> Result<impl Sized + use<>, SqlErrors> {
         self.rights(holder, &self.session).map_or(Ok(()), |rights| rights.check(statement))?;
-        Ok(access::as_user(holder, &self.session.catalog, &self.planner.needs))
+        Ok(privileges::as_user(holder, &self.session.catalog, &self.planner.needs))
     }
 
     /// Plans a statement if the user may run it, and records the owners of what it defines.
@@ -56,7 +57,7 @@ impl ScriptPlanner<'_> {
     ) -> Result<(), SqlErrors> {
         let (statement, holder) = (&parsed.statement, self.holder());
         let _reading = self.authorize(holder.as_ref(), statement)?;
-        let _blind = access::reads_no_rows(statement).then(access::unrestricted);
+        let _blind = access::reads_no_rows(statement).then(privileges::unrestricted);
         // The first UPDATE of a table may redefine the views of others, who keep them.
         if matches!(statement, Statement::Query(_) | Statement::Insert(_))
             || is_write(statement)

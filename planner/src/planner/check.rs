@@ -9,7 +9,7 @@ use super::{Planner, ScriptPlanner, advice};
 use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
-use crate::names::Qualified;
+use crate::parse::names::Qualified;
 use crate::parse::{self, ParseAttempt, Template};
 use crate::passwords::Passwords;
 use crate::query;

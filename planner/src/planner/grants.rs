@@ -6,9 +6,10 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::access::{CURRENT_USER, Holder, roles_of};
+use crate::access::CURRENT_USER;
 use crate::catalog::{DefaultGrants, EVERYONE, Grants, Namespace};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use crate::privileges::{Holder, roles_of};
 use crate::script::Step;
 use crate::statement::{Grant, Granted, Object};
 use crate::user::{Role, User, UserCommand, name_of};

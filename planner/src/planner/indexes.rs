@@ -8,10 +8,10 @@ use rainstorm_functions::holds_floats;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::access::is_visible;
 use crate::catalog::{Catalog, Index, Namespace, Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::INTERVAL;
+use crate::privileges::is_visible;
 use crate::script::Step;
 use crate::statement::IndexCommand;
 use crate::{define, show};

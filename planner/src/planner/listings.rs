@@ -3,10 +3,10 @@
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::access::Holder;
 use crate::catalog::{Access, DefaultGrants, Namespace, PUBLIC, Privilege};
 use crate::error::SqlErrors;
 use crate::passwords::Passwords;
+use crate::privileges::Holder;
 use crate::script::Step;
 use crate::show::{self, text_rows};
 use crate::statement::{Listing, Show};

@@ -27,14 +27,14 @@ use rainstorm_functions::{Registry, registry};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
-use crate::access::{Accounts, Needs};
 use crate::bind::RowOrder;
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::names::Qualified;
+use crate::parse::names::Qualified;
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
+use crate::privileges::{Accounts, Needs};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_result;
 use crate::script::{RUN_ID, Script, Step, TimedStep};

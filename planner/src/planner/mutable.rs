@@ -43,7 +43,7 @@ impl ScriptPlanner<'_> {
         }
         self.flush()?;
         self.check_inherited_readers(table, span)?;
-        let _others = crate::access::unrestricted();
+        let _others = crate::privileges::unrestricted();
         let tables = mark_mutable(&mut self.session.catalog, table);
         // A temporary table has no views, but may share its directory with a table that has.
         mark_mutable(&mut self.session.temporary, table);

@@ -12,7 +12,7 @@ use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 use super::{Planner, ScriptPlanner};
 use crate::bind::bind_query;
 use crate::catalog::Column;
-use crate::names::Qualified;
+use crate::parse::names::Qualified;
 use crate::resolve::{labelled_field, resolve_with_parameters};
 use crate::script::Script;
 use crate::session::{QueryContext, Session};

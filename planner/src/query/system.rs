@@ -18,12 +18,13 @@ use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{RowOrder, Scans, bind_scanning};
 use crate::catalog::{
-    CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
+    Catalog, CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
     TableDefinition, system_tables,
 };
-use crate::names::{SearchPath, qualified_text};
+use crate::parse::names::qualified_text;
 use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
+use crate::session::SearchPath;
 use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
 use crate::user::name_of;
@@ -174,17 +175,9 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
 
 /// Returns the row of `rainstorm.relations`. A view that no longer binds has no columns.
 fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Value {
-    let column = |field: &Field, comment: Option<&String>| {
-        let (name, of, nullable) =
-            (field.name(), field.data_type().to_string(), field.is_nullable());
-        json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
-    };
     let (session, full) = (context.session, relation.name());
     let own = session.layers().find(|layer| layer.exact_relation(full).is_some());
-    let mentions = own.into_iter().flat_map(|layer| layer.mentions(Namespace::Relation, full));
-    let mentions = mentions.filter(|it| it.namespace == Namespace::Relation);
-    let uses: BTreeSet<_> =
-        mentions.flat_map(|it| session.layers().filter_map(|layer| it.find(layer))).collect();
+    let uses = own.map(|layer| inputs(session, layer, full)).unwrap_or_default();
     let owner = own.and_then(|layer| layer.owner(Namespace::Relation, full)).map(name_of);
     let (query, temporary) = (query_of(session, relation), relation.is_temporary());
     match relation {
@@ -199,7 +192,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
             let identities: Vec<_> = identities.collect();
-            let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
+            let columns =
+                table.columns.iter().map(|it| described_column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
@@ -228,7 +222,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
         Relation::View(view) => {
             let bound = view_schema(context, view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
-            let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
+            let columns: Vec<_> = fields.map(|field| described_column(field, None)).collect();
             let (comment, none) = (&view.comment, Value::Null);
             json!([
                 schema,
@@ -250,6 +244,18 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             ])
         }
     }
+}
+
+fn described_column(field: &Field, comment: Option<&String>) -> Value {
+    let (name, of, nullable) = (field.name(), field.data_type().to_string(), field.is_nullable());
+    json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
+}
+
+/// Returns the tables and views that an object of a layer reads.
+fn inputs<'a>(session: &'a Session, layer: &Catalog, name: &str) -> BTreeSet<&'a str> {
+    let mentions = layer.mentions(Namespace::Relation, name).iter();
+    let mentions = mentions.filter(|it| it.namespace == Namespace::Relation);
+    mentions.flat_map(|it| session.layers().filter_map(move |layer| it.find(layer))).collect()
 }
 
 /// Returns a row for each column. A view that no longer binds has none.

@@ -32,13 +32,11 @@ use super::postgres::take_resolved_mark;
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
 use crate::parse::interval;
+use crate::parse::names::WINDOW_FUNCTIONS;
 use crate::parse::pattern::PATTERN_FUNCTIONS;
 use crate::parse::pin::{Pin, is_marker};
 use crate::statement::ObjectKind;
 use crate::visit::visit_expressions;
-
-/// Windowing table functions, which are also the group windows of older Flink SQL.
-pub(super) const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
 
 /// Other functions that binding knows without a registry.
 const SPECIAL_FUNCTIONS: &[&str] = &[

@@ -3,9 +3,9 @@
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned, TableFactor};
 use sqlparser::tokenizer::Span;
 
-use super::expression::WINDOW_FUNCTIONS;
 use crate::error::{SqlError, suggest, unsupported};
 use crate::hint::TABLE;
+use crate::parse::names::WINDOW_FUNCTIONS;
 
 /// Each family's kind of function, its names and a hint. A name that ends in `_` is a prefix.
 const FAMILIES: &[(&str, &[&str], &str)] = &[

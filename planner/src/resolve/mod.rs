@@ -47,7 +47,6 @@ use expression::ExpressionVisitor;
 pub(crate) use expression::is_built_in;
 pub(crate) use relation::constraint;
 use scope::{Columns, OutputColumn, RelationScope, Scope};
-pub(crate) use table_function::window_function;
 
 /// Resolves the names of a query.
 ///

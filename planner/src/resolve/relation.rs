@@ -11,13 +11,13 @@ use super::desugar::using;
 use super::flink_functions::refuse_table_function;
 use super::scope::{Columns, RelationScope, Scope};
 use super::star::{self, StarColumn};
-use super::table_function::window_function;
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
+use crate::parse::names::window_function;
 use crate::session::QueryContext;
 use crate::table_options::check_hint;
-use crate::{access, hint, infer};
+use crate::{hint, infer, privileges};
 
 impl Resolver<'_> {
     /// Resolves a table and its joins, and returns the columns that `*` expands to.
@@ -256,7 +256,8 @@ impl Resolver<'_> {
         }
         let Some(relation) = found else { return self.path(name, hints) };
         relation.name().clone_into(&mut name.value);
-        if let Some(Err(denied)) = (self.view_depth == 0).then(|| access::check_read(relation)) {
+        if let Some(Err(denied)) = (self.view_depth == 0).then(|| privileges::check_read(relation))
+        {
             self.errors.push(denied.or_at(name.span));
             return Columns::open();
         }

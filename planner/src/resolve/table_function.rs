@@ -1,18 +1,17 @@
 //! Resolves `TABLE(f(…))` in a FROM clause.
 
 use sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
-    ObjectNamePart, Spanned,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectNamePart, Spanned,
 };
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::expression::WINDOW_FUNCTIONS;
 use super::kind::Kind;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint;
 use crate::parse::PARTITION;
+use crate::parse::names::{WINDOW_FUNCTIONS, window_function};
 
 /// Columns that windowing table functions add.
 const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -113,10 +112,4 @@ fn partitioned(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])> {
         },
         _ => None,
     }
-}
-
-/// Returns the name of a windowing table function.
-pub(crate) fn window_function(name: &ObjectName) -> Option<&'static str> {
-    let [ObjectNamePart::Identifier(ident)] = name.0.as_slice() else { return None };
-    WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }

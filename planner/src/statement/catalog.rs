@@ -2,8 +2,7 @@
 
 use sqlparser::ast::Ident;
 
-use super::{Show, TableName};
-use crate::catalog::Privilege;
+use super::{Privilege, Show, TableName};
 
 /// A statement about schemas, roles or privileges, or one that moves a table or view.
 #[doc(hidden)]

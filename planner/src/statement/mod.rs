@@ -3,10 +3,11 @@
 mod catalog;
 mod like;
 mod materialized;
+mod privilege;
+mod schemas;
 mod write;
 
 use arrow::datatypes::DataType;
-use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
@@ -18,10 +19,13 @@ pub(crate) use self::like::{LikeFeature, LikeStrategy};
 pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
 #[doc(hidden)]
+pub use self::privilege::Privilege;
+pub(crate) use self::schemas::{
+    DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public, short_name,
+};
+#[doc(hidden)]
 pub use self::write::Write;
 pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_values};
-use crate::parse::pin::Pin;
-use crate::settings::Settings;
 use crate::transaction::TransactionCommand;
 use crate::user::UserCommand;
 
@@ -393,14 +397,6 @@ pub struct CreateView {
     pub query_sql: String,
     /// COMMENT.
     pub comment: Option<String>,
-}
-
-impl CreateView {
-    /// Returns whether its query is in PostgreSQL's dialect, in a session with these settings.
-    pub(crate) fn is_postgres(&self, settings: &Settings) -> bool {
-        Pin::of_query(&self.query).unwrap_or_default().within(settings.semantics()).dialect
-            == Dialect::Postgres
-    }
 }
 
 /// CREATE FUNCTION … RETURN.

@@ -95,7 +95,10 @@ mod tests {
             ("\"uuid()\" > postgres_date('2020-01-01')", "\"uuid()\" > CAST('2020-01-01' AS date)"),
             ("'it''s AS STRING)' || uuid()", "'it''s AS STRING)' || gen_random_uuid()"),
             ("CAST(ARRAY[] AS ARRAY<STRING>)", "CAST(ARRAY[] AS text[])"),
-            ("INTERVAL '0 MONTH 1 DAY -5000 NANOSECOND'", "INTERVAL '0 MONTH 1 DAY -5 MICROSECOND'"),
+            (
+                "INTERVAL '0 MONTH 1 DAY -5000 NANOSECOND'",
+                "INTERVAL '0 MONTH 1 DAY -5 MICROSECOND'",
+            ),
         ] {
             assert_eq!(expression(stored).as_deref(), Some(expected));
         }

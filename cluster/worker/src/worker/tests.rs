@@ -438,25 +438,33 @@ async fn a_checkpoint_of_a_running_job_is_where_the_next_attempt_resumes() {
     cluster.deploy(&graph, 0, &first, &[]).await.unwrap();
     let rows = cluster.read_results(0).await;
     cluster.start_all(0).await;
-    cluster.trigger(0, 1).await;
-    let snapshots = cluster.snapshots(0).await;
-    assert!(snapshots.iter().all(|snapshot| snapshot.epoch == 1));
+    // A barrier can come before the first rows.
+    let mut epoch = 0;
+    let (snapshots, restored) = loop {
+        epoch += 1;
+        cluster.trigger(0, epoch).await;
+        let snapshots = cluster.snapshots(0).await;
+        assert!(snapshots.iter().all(|snapshot| snapshot.epoch == epoch));
+        let sources = snapshots.iter().flat_map(|snapshot| &snapshot.sources);
+        let restored = deal(sources.flat_map(|source| source.splits.clone()));
+        if restored != first || epoch == 100 {
+            break (snapshots, restored);
+        }
+    };
     cluster.cancel(0).await;
     assert_eq!(rows.await.unwrap().unwrap_err().code(), Code::Aborted);
     let refused = cluster.deploy(&graph, 0, &first, &[]).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition, "{refused:?}");
 
     let state: Vec<_> = snapshots.iter().flat_map(|snapshot| snapshot.state.clone()).collect();
-    let sources = snapshots.iter().flat_map(|snapshot| &snapshot.sources);
-    let restored = deal(sources.flat_map(|source| source.splits.clone()));
     assert_ne!(restored, first, "rows had been read before the barrier");
     cluster.deploy(&graph, 1, &restored, &state).await.unwrap();
     let older = proto::StartRequest { attempt: Some(id(0)) };
     assert_eq!(cluster.clients[0].start(older).await.unwrap_err().code(), Code::FailedPrecondition);
     let _rows = cluster.read_results(1).await;
     cluster.start_all(1).await;
-    cluster.trigger(1, 2).await;
-    assert!(cluster.snapshots(1).await.iter().all(|snapshot| snapshot.epoch == 2));
+    cluster.trigger(1, epoch + 1).await;
+    assert!(cluster.snapshots(1).await.iter().all(|snapshot| snapshot.epoch == epoch + 1));
     cluster.shut_down().await;
 }
 

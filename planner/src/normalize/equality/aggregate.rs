@@ -74,7 +74,8 @@ impl Equality {
         let mut shown: Vec<_> = schema.iter().map(Expr::from).collect();
         let count = calls.len();
         for (index, key) in group_expr.iter().enumerate() {
-            let Some(least) = self.least.as_ref().filter(|_| is_interval(key, input.schema())) else {
+            let Some(least) = self.least.as_ref().filter(|_| is_interval(key, input.schema()))
+            else {
                 continue;
             };
             if !is_call(key, &self.in_days) {

@@ -23,7 +23,8 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
-    Aggregate, AggregateUDF, Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr, lit,
+    Aggregate, AggregateUDF, Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection,
+    ScalarUDF, SortExpr, lit,
 };
 use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::{

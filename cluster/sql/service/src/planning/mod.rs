@@ -346,11 +346,7 @@ impl ScriptPlanner {
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
         reset_restored(&mut session, restored());
-        let by_slots = is_implied && session.settings.parallelism() == Some(slots);
-        if by_slots {
-            // The number of slots is this script's default, not the session's choice.
-            let _ = session.settings.reset(PARALLELISM);
-        }
+        let by_slots = is_implied && reset_default_parallelism(&mut session, slots);
         let replan_inputs = Arc::new(ReplanInputs {
             session: before,
             request: request.clone(),
@@ -381,6 +377,16 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Resets the parallelism if it is the number of slots, which is the script's default and not the
+/// session's choice. Returns whether it was.
+fn reset_default_parallelism(session: &mut Session, slots: usize) -> bool {
+    let is_default = session.settings.parallelism() == Some(slots);
+    if is_default {
+        let _ = session.settings.reset(PARALLELISM);
+    }
+    is_default
 }
 
 /// Resets what belongs to one script and not to its session, such as the version of a restored job.

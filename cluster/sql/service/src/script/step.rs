@@ -108,11 +108,8 @@ impl ScriptRun {
                 secrets::execute(&self.scripts.node.connectors.storage, command, events).await
             }
             Step::User(it) => {
-                self.scripts
-                    .planner
-                    .users
-                    .execute(it, self.user.as_ref(), &self.accounts, events)
-                    .await
+                let users = &self.scripts.planner.users;
+                users.execute(it, self.user.as_ref(), &self.accounts, events).await
             }
             Step::ShowMembers => self.show_members(events).await,
             Step::AnalyzeJob { name } => self.analyze_job(&name, events).await,

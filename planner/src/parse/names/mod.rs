@@ -6,15 +6,12 @@
 //!
 //! - `tables`: finds the names in a query
 //! - `statements`: finds them in a statement
-//! - `search_path`: gives a schema to the names that have none
 //! - `text`: changes the names in the text of a query
 
-mod search_path;
 mod statements;
 mod tables;
 mod text;
 
-pub(crate) use self::search_path::{SearchPath, no_schema};
 pub(crate) use self::statements::each_name;
-pub(crate) use self::tables::{Place, each_table, joined};
+pub(crate) use self::tables::{Place, WINDOW_FUNCTIONS, each_table, joined, window_function};
 pub(crate) use self::text::{Qualified, qualified_text, renamed_text};

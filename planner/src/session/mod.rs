@@ -1,16 +1,18 @@
 //! The state that a session keeps between statements.
 
+mod search_path;
+
 use std::sync::Arc;
 
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
-use crate::access::is_visible;
+pub(crate) use self::search_path::{SearchPath, no_schema};
 use crate::catalog::{
     Catalog, FunctionDefinition, Namespace, Relation, TableDefinition, ViewDefinition, full_name,
     system_tables,
 };
-use crate::names::SearchPath;
+use crate::privileges::is_visible;
 use crate::settings::Settings;
 use crate::statement::ObjectKind;
 

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use sqlparser::ast::Ident;
 
-use super::{Place, Qualified, each_name, qualified_text};
+use super::Session;
 use crate::catalog::{PUBLIC, full_name};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
-use crate::session::Session;
+use crate::parse::names::{Place, Qualified, each_name, qualified_text};
 use crate::statement::{CreateView, ParsedStatement, Statement, ViewCommand};
 
 /// Stands in the search path for the schema with the user's name.
@@ -55,7 +55,7 @@ impl<'a> SearchPath<'a> {
     }
 
     /// Returns the full name of a table that a query reads without naming its schema.
-    pub(super) fn find_read(&self, name: &Ident, place: Place) -> Option<String> {
+    fn find_read(&self, name: &Ident, place: Place) -> Option<String> {
         let found = (name.quote_style != Some('\'')).then(|| self.find(&name.value))?;
         let is_exact = || self.session.relation(&found).is_some_and(|it| it.name() == found);
         (!matches!(place, Place::Read { must_be_exact: true, .. }) || is_exact()).then_some(found)

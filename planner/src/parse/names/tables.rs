@@ -8,11 +8,12 @@ use sqlparser::ast::{
     Query, SetExpr, TableAlias, TableFactor, VisitMut, VisitorMut, With,
 };
 
-use crate::catalog::{DATABASE, SYSTEM_SCHEMAS, full_name, system_tables};
 use crate::hint;
-use crate::resolve::window_function;
-use crate::statement::DEFAULT_CATALOG;
+use crate::statement::{DATABASE, DEFAULT_CATALOG, SYSTEM_SCHEMAS, full_name};
 use crate::visit::visit_mut;
+
+/// Windowing table functions, which are also the group windows of older Flink SQL.
+pub(crate) const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
 
 /// How a statement uses a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,13 +46,17 @@ pub(crate) fn joined(parts: &[Ident]) -> Option<Ident> {
         _ => return None,
     };
     let mut full = full_name(&schema.value, &name.value);
-    if SYSTEM_SCHEMAS.iter().any(|it| schema.value.eq_ignore_ascii_case(it))
-        && let Some(table) = system_tables().relation(&full)
-    {
-        table.name().clone_into(&mut full);
+    if SYSTEM_SCHEMAS.iter().any(|it| schema.value.eq_ignore_ascii_case(it)) {
+        full.make_ascii_lowercase();
     }
     let is_path = parts.iter().any(|part| part.quote_style == Some('\''));
     (!is_path).then(|| Ident::with_quote_and_span('`', parts[0].span.union(&name.span), full))
+}
+
+/// Returns the name of a windowing table function.
+pub(crate) fn window_function(name: &ObjectName) -> Option<&'static str> {
+    let [ObjectNamePart::Identifier(ident)] = name.0.as_slice() else { return None };
+    WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }
 
 /// Visits each name that does not certainly mean a WITH query. If a name in FROM changes, its former

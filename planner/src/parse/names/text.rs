@@ -7,9 +7,9 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use super::{Place, each_name};
-use crate::catalog::{PUBLIC, is_public};
 use crate::error::{SqlErrors, unsupported};
 use crate::parse::{Source, parse_script_in, split};
+use crate::statement::{PUBLIC, is_public};
 
 /// How many tokens may stand between a table and its alias: a hint, or FOR SYSTEM_TIME AS OF.
 const ALIAS_DISTANCE_MAX: usize = 32;
@@ -24,7 +24,7 @@ impl Qualified {
         Self(pairs.map(|pair| pair[1].span.end).collect())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
