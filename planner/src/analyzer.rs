@@ -74,7 +74,7 @@ pub(crate) fn prepare(
     )?)?;
     let plan = join_subqueries(plan, engine, context)?;
     let plan = quotients::round_crowding_quotients(plan, context);
-    let equality = Equality::new(functions, semantics.dialect)?;
+    let equality = Equality::new(functions, context.is_postgres())?;
     let plan = walk(
         plan,
         &[
@@ -230,7 +230,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
     let plan = sizes::limit_sizes(plan)?;
     let string_casts = StringCasts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;
-    let equality = Equality::new(context.functions, context.semantics().dialect)?;
+    let equality = Equality::new(context.functions, context.is_postgres())?;
     let plan = walk(
         plan,
         &[],

@@ -183,11 +183,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
     match relation {
         Relation::Table(table) => {
             let table = table.seen_with(context.semantics());
-            let kind = if SYSTEM_SCHEMAS.contains(&schema) {
-                "system view"
-            } else {
-                relation.kind().name()
-            };
+            let is_system = SYSTEM_SCHEMAS.contains(&schema);
+            let kind = if is_system { "system view" } else { relation.kind().name() };
             let (defaults, identities) = (table.defaults(), table.identities());
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));

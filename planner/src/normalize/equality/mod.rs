@@ -26,7 +26,6 @@ use datafusion::logical_expr::{
     Aggregate, AggregateUDF, Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection,
     ScalarUDF, SortExpr, lit,
 };
-use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::{
     EQUAL_FLOATS, EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH,
     INTERVAL_OF_KEY, Registry, SORT_KEY, holds_floats,
@@ -65,7 +64,7 @@ impl Equality {
     ///
     /// # Errors
     /// If the registry lacks one of them.
-    pub(crate) fn new(functions: &Registry, dialect: Dialect) -> Result<Self> {
+    pub(crate) fn new(functions: &Registry, is_postgres: bool) -> Result<Self> {
         Ok(Self {
             length: functions.udf(INTERVAL_LENGTH)?,
             key: functions.udf(INTERVAL_KEY)?,
@@ -76,7 +75,7 @@ impl Equality {
             sort_key: functions.udf(SORT_KEY)?,
             first_in_order: functions.udf(FIRST_IN_ORDER)?,
             array: functions.udf("make_array")?,
-            least: (dialect == Dialect::Postgres).then(|| functions.udaf("min")).transpose()?,
+            least: is_postgres.then(|| functions.udaf("min")).transpose()?,
         })
     }
 
