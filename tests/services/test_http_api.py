@@ -273,7 +273,11 @@ def test_grants_apply_to_every_route(rainstorm, api):
             body = {"json": bodies.get(route, {"n": 1})} if method == "post" else {}
             query = {"params": {"path": "a"}} if route == "files/content" else {}
             response = nan.request(method, route, **body, **query)
-            assert refusal(response) == (403, "permission_denied"), path
+            if route == "streams":
+                assert "event: error" in response.text
+                assert "no SELECT privilege" in response.text
+            else:
+                assert refusal(response) == (403, "permission_denied"), path
     assert nan.request("GET", "/metrics").status_code == 403
     rainstorm.sql("GRANT USAGE ON SCHEMA s TO nan; GRANT INSERT ON s.posted TO nan")
     result(nan.post("s.posted", '{"n": 7}'))

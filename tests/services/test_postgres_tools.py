@@ -94,9 +94,12 @@ def test_a_dump_restores_in_postgresql(url, postgres):
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute(SHOP)
         expected = [sorted(connection.execute(query).fetchall(), key=str) for query in queries]
-    dump = run("pg_dump", "--no-owner", url)
-    assert "lacks these tables, which have connectors: public.ticks" in dump.stderr
+    with pytest.raises(AssertionError, match="rows have no end"):
+        run("pg_dump", url)
+    dump = run("pg_dump", "--no-owner", "--verbose", "--exclude-table-data=ticks", url)
     assert "lacks the identity of columns" in dump.stderr
+    for selection in ("--table=plain", '--schema="Shop"'):
+        assert run("pg_dump", selection, url).stdout.count("CREATE TABLE") == 1
     postgres.sql("CREATE ROLE staff")
     postgres.sql("CREATE DATABASE restored")
     restored = f"{postgres.address} dbname=restored"

@@ -41,21 +41,18 @@ fn outside_quotes(pattern: &str) -> Regex {
     Regex::new(&format!(r"\b{pattern}|(?<quoted>{QUOTED})")).expect("the pattern is valid")
 }
 
-/// Returns a DEFAULT or a CHECK, or `None` if it still calls an internal function.
-pub(super) fn expression(stored: &str) -> Option<String> {
+/// Returns a DEFAULT or a CHECK. Other internal functions stay, so that PostgreSQL reports them.
+pub(super) fn expression(stored: &str) -> String {
     static RULES: LazyLock<[(Regex, &str); SPELLINGS.len()]> =
         LazyLock::new(|| SPELLINGS.map(|(pattern, spelling)| (outside_quotes(pattern), spelling)));
-    static INTERNAL: LazyLock<Regex> = LazyLock::new(|| outside_quotes(r"postgres_\w+\("));
-    let sql = RULES.iter().fold(stored.to_owned(), |sql, (pattern, spelling)| {
+    RULES.iter().fold(stored.to_owned(), |sql, (pattern, spelling)| {
         let replace = |found: &Captures<'_>| {
             let mut text = String::new();
             found.expand(if found.name("quoted").is_some() { "$0" } else { spelling }, &mut text);
             text
         };
         pattern.replace_all(&sql, replace).into_owned()
-    });
-    let is_portable = INTERNAL.captures_iter(&sql).all(|found| found.name("quoted").is_some());
-    is_portable.then_some(sql)
+    })
 }
 
 /// Returns the query of a view so that its columns have the view's names, which a dump does not list.
@@ -100,9 +97,8 @@ mod tests {
                 "INTERVAL '0 MONTH 1 DAY -5 MICROSECOND'",
             ),
         ] {
-            assert_eq!(expression(stored).as_deref(), Some(expected));
+            assert_eq!(expression(stored), expected);
         }
-        assert_eq!(expression("postgres_date(lower(a)) IS NULL"), None);
     }
 
     #[test]

@@ -38,6 +38,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use self::context::{Assignment, Context};
+pub(super) use self::dump::check_unbounded_copy;
 use self::objects::{INFORMATION_SCHEMA, PG_CATALOG};
 pub(super) use self::session_values::with_session_values;
 use super::settings::Settings;

@@ -50,7 +50,6 @@ pub(super) struct Object {
     pub(super) owner: String,
     /// Whether its name needs no schema.
     pub(super) is_visible: bool,
-    pub(super) connector: Option<String>,
     /// The tables and views that a view reads, as the planner names them.
     pub(super) inputs: Vec<String>,
     /// The names and the conditions of its CHECK constraints.
@@ -277,7 +276,6 @@ impl Object {
             key: key.collect::<Option<_>>()?,
             owner: string(rows, "owner", row).unwrap_or_else(|| OWNER.1.to_owned()),
             is_visible: false,
-            connector: string(rows, "connector", row),
             inputs: (0..inputs.len())
                 .filter_map(|at| array_value_to_string(&inputs, at).ok())
                 .collect(),

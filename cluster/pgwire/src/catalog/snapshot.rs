@@ -32,8 +32,7 @@ pub(super) async fn read(
     });
     let words: BTreeSet<_> = words.collect();
     let names = |any: &[&str]| any.iter().any(|word| words.contains(*word));
-    let (user, is_dump) =
-        (settings.user.clone(), settings.get(session, "application_name") == dump::APPLICATION);
+    let (user, is_dump) = (settings.user.clone(), dump::is_dump(session, settings));
     let asks_privileges = words.iter().any(|word| word.ends_with("_privilege"));
     let needs_roles =
         asks_privileges || names(&["pg_roles", "pg_auth_members", "pg_get_userbyid", "acldefault"]);

@@ -160,6 +160,9 @@ impl Client {
             Command::CopyOut(query, format) => {
                 let execution = self.execute(query, values).await?;
                 let cursor = self.rows_of(execution).await?;
+                if !cursor.columns.is_bounded {
+                    catalog::check_unbounded_copy(&self.session, &self.settings)?;
+                }
                 let rows = Box::pin(copy::send(cursor, format, &mut self.out)).await?;
                 return Ok(Started::Done(format!("COPY {rows}")));
             }

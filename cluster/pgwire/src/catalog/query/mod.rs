@@ -78,6 +78,15 @@ fn parse(text: &str) -> Result<Box<Query>> {
         {
             kept.push(next);
         }
+        // The parser does not take ANY after `OPERATOR(=)`.
+        if let [.., word, open, operator, close] = &kept[..]
+            && is_name(&word.token, "operator")
+            && [&open.token, &operator.token, &close.token]
+                == [&Token::LParen, &Token::Eq, &Token::RParen]
+        {
+            let operator = operator.clone();
+            kept.splice(kept.len() - 4.., [operator]);
+        }
     }
     let mut parser = Parser::new(&dialect).with_tokens_with_locations(kept);
     let query = parser.parse_query().map_err(syntax)?;
