@@ -365,7 +365,7 @@ def test_the_catalog_shows_no_options_or_secrets(port, reader):
     [
         ("SELECT * FROM pg_catalog.pg_stat_activity", errors.UndefinedTable),
         ("SELECT * FROM pg_class, orders", errors.UndefinedTable),
-        ("SELECT relfrozenxid FROM pg_class", errors.UndefinedColumn),
+        ("SELECT relmissing FROM pg_class", errors.UndefinedColumn),
         ("SELECT pg_relation_filepath(oid) FROM pg_class", errors.UndefinedFunction),
         ("SELECT * FROM pg_class NATURAL JOIN pg_type", errors.FeatureNotSupported),
         ("SELECT * FROM pg_am FULL JOIN pg_type ON true", errors.FeatureNotSupported),
