@@ -10,7 +10,7 @@ from decimal import Decimal
 import psycopg
 import pytest
 from database import Database
-from host import CACHE, HERE, TIMEOUT_SECONDS
+from host import HERE, TIMEOUT_SECONDS, conda_program
 
 SHOP = """
 CREATE SCHEMA "Shop";
@@ -56,11 +56,8 @@ def run(*command, **options):
 
 def environment_with(program, package):
     """Returns an environment whose PATH has a program, which is installed if it is missing."""
-    prefix = CACHE / package
-    if not shutil.which(program) and not (prefix / "bin" / program).exists():
-        channel = ["--override-channels", "-c", "conda-forge"]
-        run("micromamba", "create", "-q", "-y", "-p", prefix, *channel, package)
-    return os.environ | {"PATH": f"{os.environ['PATH']}:{prefix / 'bin'}", "TZ": "UTC"}
+    found = shutil.which(program) or conda_program(program, package, [package])
+    return os.environ | {"PATH": f"{os.environ['PATH']}:{os.path.dirname(found)}", "TZ": "UTC"}
 
 
 def check_orders(output):
