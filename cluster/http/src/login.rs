@@ -133,7 +133,7 @@ impl Logins {
         peer.has_logged_in.store(true, Ordering::Relaxed);
         let identity = Identity { id: login.identity, is_restricted: login.is_restricted };
         self.throttle.log_login(Some(identity.name()), peer.address, method);
-        // A leader of an earlier release sends no role.
+        // A role that only a later release knows gives no rights.
         Ok((identity, Role::named(&login.role).unwrap_or(Role::None)))
     }
 

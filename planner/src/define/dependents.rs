@@ -33,7 +33,7 @@ impl Dependency<'_> {
 
     fn is_in(self, catalog: &Catalog) -> bool {
         match self {
-            Self::Relation(name) => catalog.relations().any(|it| it.name() == name),
+            Self::Relation(name) => catalog.exact_relation(name).is_some(),
             Self::Function(name) => catalog.functions().any(|it| it.name == name),
         }
     }

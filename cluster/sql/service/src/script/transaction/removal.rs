@@ -23,12 +23,13 @@ impl Scripts {
         planned: &Planned,
         current: &Current,
     ) -> Option<impl Future<Output = Result<(), Stop>> + use<>> {
+        let tables = Some(emptied_tables(planned)).filter(|tables| !tables.is_empty())?;
         let own = || Arc::new(Owner::new(&self.transactions.rows));
         let owner = current.get().map_or_else(own, |transaction| Arc::clone(&transaction.locks));
         let locked = |(name, url): (String, String)| {
             Some((name, owner.held_by_other(hash_bytes(url.as_bytes()))?))
         };
-        let (name, row) = emptied_tables(planned).into_iter().find_map(locked)?;
+        let (name, row) = tables.into_iter().find_map(locked)?;
         let (clock, timeout) =
             (Arc::clone(&self.node.clock), planned.transaction_limits().lock_timeout);
         Some(async move {
