@@ -58,7 +58,7 @@ impl ViewPlan {
             period_ms: settings.checkpoint_interval.unwrap_or_default().as_millis() as u64,
             uses_clock: operators().any(|spec| matches!(spec, OperatorSpec::TimeFilter(_))),
         };
-        let ManagedSink { relation, has_upserts } = mark;
+        let ManagedSink { relation, has_upserts, .. } = mark;
         Some(Self { relation, has_upserts, sink, ticked, has_timers, spec })
     }
 

@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 
 use super::files::ExportSpec;
 use super::lookup::LookupSource;
+use super::upstream::Upstream;
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
 use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec, TargetRead};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject};
@@ -160,6 +161,22 @@ pub trait Connector: Debug + Send + Sync {
         None
     }
 
+    /// Creates the database that CREATE SOURCE mirrors with these options, whose keys are known to be
+    /// declared. `id` tells the source from all others. It has 32 hexadecimal digits.
+    ///
+    /// # Errors
+    /// If the connector mirrors no database, or an option is missing, invalid or only for a table.
+    #[doc(hidden)]
+    fn upstream(
+        &self,
+        _options: &Values,
+        _id: &str,
+        _context: &ConnectorContext,
+    ) -> OptionResult<Arc<dyn Upstream>> {
+        let message = format!("connector '{}' cannot mirror a database", self.name());
+        Err(OptionError::new(OptionSubject::Connector, message))
+    }
+
     /// Releases what a source held, given the options of its [`Lease`](super::Lease). It succeeds if
     /// that is gone already.
     fn release(
@@ -206,6 +223,21 @@ pub trait Connector: Debug + Send + Sync {
     #[doc(hidden)]
     fn is_for_writers(&self, key: &str) -> bool {
         key.starts_with("sink.")
+    }
+
+    /// Returns whether an option says only where the other system is, or how to log in. It can be changed
+    /// while a materialized view reads the table. The default knows the usual names.
+    #[doc(hidden)]
+    fn is_for_connection(&self, key: &str) -> bool {
+        const NAMES: [&str; 5] = ["hostname", "port", "url", "username", "password"];
+        const PREFIXES: [&str; 5] = ["ssl", "connect", "debezium.database.", "properties.", "s3."];
+        const OF_REGISTRY: [&str; 4] = [".url", ".basic-auth.", ".bearer-auth.", ".ssl."];
+        // These properties of Kafka choose the rows.
+        const READING: [&str; 3] = ["isolation.level", "auto.offset.reset", "group.id"];
+        let is_named = NAMES.contains(&key)
+            || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+            || OF_REGISTRY.iter().any(|part| key.contains(part));
+        is_named && key != "connector" && !READING.iter().any(|name| key.ends_with(name))
     }
 
     /// Returns warnings about a valid table, such as options that are ignored.

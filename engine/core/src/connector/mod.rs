@@ -56,6 +56,8 @@ mod registry;
 mod shared;
 #[doc(hidden)]
 pub mod timeline;
+#[doc(hidden)]
+pub mod upstream;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -235,6 +235,10 @@ pub struct ManagedSink {
     pub relation: Arc<Definition>,
     /// Whether a row may replace another with its key that was not retracted, as it may with a TTL.
     pub has_upserts: bool,
+    /// Whether the job is that of CREATE SINK. Its rows go to its connector, and the relation has only
+    /// its checkpoints.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_external: bool,
 }
 
 impl ManagedSink {
@@ -257,19 +261,19 @@ fn decode<T: serde::de::DeserializeOwned>(json: &str) -> Result<T> {
 }
 
 /// Encodes a schema as Arrow IPC in base64.
-mod schema_text {
+pub(super) mod schema_text {
     use arrow::datatypes::SchemaRef;
     use arrow::ipc::reader::StreamReader;
     use arrow::ipc::writer::StreamWriter;
     use base64::prelude::{BASE64_STANDARD, Engine as _};
     use serde::{Deserialize as _, Deserializer, Serializer, de, ser};
 
-    pub(super) fn serialize<S: Serializer>(schema: &SchemaRef, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(schema: &SchemaRef, to: S) -> Result<S::Ok, S::Error> {
         let bytes = StreamWriter::try_new(Vec::new(), schema).and_then(StreamWriter::into_inner);
         to.serialize_str(&BASE64_STANDARD.encode(bytes.map_err(ser::Error::custom)?))
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SchemaRef, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SchemaRef, D::Error> {
         let bytes =
             BASE64_STANDARD.decode(String::deserialize(from)?).map_err(de::Error::custom)?;
         Ok(StreamReader::try_new(&bytes[..], None).map_err(de::Error::custom)?.schema())

@@ -86,7 +86,8 @@ impl AggregateCall {
         Ok(PreparedCall { function, args, state, counts_rows })
     }
 
-    pub(super) fn explain(&self) -> String {
+    #[doc(hidden)]
+    pub fn explain(&self) -> String {
         let distinct = if self.distinct { "DISTINCT " } else { "" };
         let args =
             list(self.args.iter().map(|arg| expression_sql(unguarded(arg, self.filter.as_ref()))));
@@ -105,7 +106,8 @@ impl AggregateCall {
         text
     }
 
-    pub(super) fn signature(&self, inputs: &[SchemaRef]) -> String {
+    #[doc(hidden)]
+    pub fn signature(&self, inputs: &[SchemaRef]) -> String {
         let order = terse(self.order_by.iter().map(|sort| {
             let SortOptions { descending, nulls_first } = sort.options;
             format!("{} {descending} {nulls_first}", canonical::expression(&sort.expr, inputs))

@@ -41,6 +41,8 @@ pub use self::dataflow::{Node, NodeKind};
 pub use self::facts::{ColumnOrigins, Facts, RequiredDistribution};
 pub use self::fields::Value;
 pub use self::identity::canonical::data_type as canonical_type;
+#[doc(hidden)]
+pub use self::identity::canonical::expression as canonical_expression;
 pub use self::identity::clauses::Clauses;
 #[doc(hidden)]
 pub use self::identity::ids_of;

@@ -52,7 +52,8 @@ impl Lowering<'_> {
         let relation = Arc::new(Definition { name, ..relation });
         if let SinkTarget::Connector { options, primary_key, .. } = &mut spec.target {
             primary_key.clone_from(&relation.key);
-            ManagedSink { relation: Arc::clone(&relation), has_upserts }.add_to(options);
+            ManagedSink { relation: Arc::clone(&relation), has_upserts, is_external: false }
+                .add_to(options);
         }
         let upsert_key = Some(relation.key.clone()).filter(|key| !key.is_empty());
         let spec = SinkSpec { schema: Arc::clone(&relation.schema), changelog, upsert_key, ..spec };

@@ -316,7 +316,7 @@ fn views_write_weighted_rows() {
     );
     for name in ["sums", "hidden", "own", "expiring"] {
         let graph = job_of(&session, name);
-        let ManagedSink { relation, has_upserts } = sink_of(&graph);
+        let ManagedSink { relation, has_upserts, .. } = sink_of(&graph);
         let key = relation.key_names();
         writeln!(text, "{name}: key {key:?}, upserts {has_upserts}\n{}\n", graph_text(&graph))
             .unwrap();

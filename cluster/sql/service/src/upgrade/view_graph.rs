@@ -80,8 +80,12 @@ fn write_changes(stage: &mut Stage, relation: Definition, has_ttl: bool) -> Resu
     sink.schema = Arc::clone(&relation.schema);
     if let SinkTarget::Connector { options, primary_key, .. } = &mut sink.target {
         primary_key.clone_from(&relation.key);
-        ManagedSink { relation: Arc::new(relation), has_upserts: has_key && has_ttl }
-            .add_to(options);
+        ManagedSink {
+            relation: Arc::new(relation),
+            has_upserts: has_key && has_ttl,
+            is_external: false,
+        }
+        .add_to(options);
     }
     Ok(())
 }

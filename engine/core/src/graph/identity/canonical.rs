@@ -20,7 +20,7 @@ use crate::graph::explain::terse;
 use crate::wording::function_names::STAGED;
 
 /// Writes an expression over the concatenated columns of `inputs`, which are referred to by name.
-pub(crate) fn expression(expr: &PhysicalExprRef, inputs: &[SchemaRef]) -> String {
+pub fn expression(expr: &PhysicalExprRef, inputs: &[SchemaRef]) -> String {
     let mut text = String::new();
     write_expression(expr, inputs, &mut text);
     text

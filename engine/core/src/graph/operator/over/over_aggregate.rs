@@ -55,7 +55,8 @@ fields!(OverCall { function, args, filter, distinct, ignore_nulls, frame, output
 
 impl OverCall {
     /// Returns the canonical form of what the call computes.
-    pub(in crate::graph) fn signature(&self, inputs: &[SchemaRef]) -> String {
+    #[doc(hidden)]
+    pub fn signature(&self, inputs: &[SchemaRef]) -> String {
         format!(
             "{}({}) distinct={} filter=[{}] nulls={} {}",
             self.function.name(),

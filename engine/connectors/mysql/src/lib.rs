@@ -1,0 +1,1 @@
+//! The connector `mysql-cdc`.
