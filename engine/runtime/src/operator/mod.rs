@@ -29,6 +29,7 @@ mod pattern;
 mod rank;
 mod spilling;
 mod stateless;
+pub(crate) mod takeover;
 #[cfg(test)]
 pub(crate) mod testing;
 mod window;
@@ -48,6 +49,8 @@ pub(crate) use join::probe::match_counts::MatchCounts;
 pub use output::Output;
 pub use rainstorm_core::graph::split_window_aggregates;
 pub(crate) use spilling::Spilling;
+#[doc(hidden)]
+pub use takeover::state_of_aggregates;
 
 /// The [timer](Operator::next_timer) of an operator that has deferred work.
 ///

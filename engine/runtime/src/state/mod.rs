@@ -22,6 +22,8 @@ pub(crate) mod table;
 pub use checkpoint::merge::{Merger, StateTables, gather};
 pub use checkpoint::reader::StateReader;
 pub(crate) use checkpoint::reader::StateUpgrade;
+#[doc(hidden)]
+pub use checkpoint::takeover::{Selection as ColumnSelection, StoredInput, Takeover};
 pub(crate) use checkpoint::writer::PIECE_BYTES;
 pub use checkpoint::writer::StateWriter;
 pub use checkpoint::{StateKind, StateTable, TaskSnapshot, file};

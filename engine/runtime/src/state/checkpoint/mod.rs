@@ -4,6 +4,7 @@ pub mod file;
 pub(super) mod merge;
 pub(crate) mod narrow;
 pub(super) mod reader;
+pub(super) mod takeover;
 pub(super) mod writer;
 
 use std::collections::BTreeMap;

@@ -8,6 +8,7 @@ use arrow::array::RecordBatch;
 use rainstorm_core::{OperatorId, Result};
 
 use super::merge::Merger;
+use super::takeover::{self, Takeover};
 use super::{StateKind, StateTable, narrow};
 use crate::state::StateSpool;
 use crate::state::table::slots;
@@ -29,6 +30,7 @@ pub struct StateReader {
     spool: Option<(Arc<StateSpool>, OperatorId)>,
     key_groups: Range<u16>,
     upgrader: Option<Arc<dyn StateUpgrade>>,
+    takeover: Option<Arc<Takeover>>,
 }
 
 impl StateReader {
@@ -36,7 +38,7 @@ impl StateReader {
     /// order of writing. Keyed rows outside `key_groups` are skipped.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
-        Self { tables, key_groups, spool: None, upgrader: None }
+        Self { tables, key_groups, spool: None, upgrader: None, takeover: None }
     }
 
     /// Adds the tables that a spool has for an operator.
@@ -61,24 +63,49 @@ impl StateReader {
         choose: impl Fn(&str) -> Option<usize>,
         mut take: impl FnMut(usize, Self) -> Result<()>,
     ) -> Result<Self> {
-        let with = |tables: Vec<StateTable>| Self {
+        let mut rest = Vec::new();
+        for table in self.live_tables()? {
+            let table = table?;
+            match choose(&table.name) {
+                Some(number) => take(number, self.with_tables(vec![table]))?,
+                None => rest.push(table.of_key_groups(|group| self.key_groups.contains(&group))?),
+            }
+        }
+        Ok(self.with_tables(rest))
+    }
+
+    /// Returns a reader for each piece of a table, oldest first. No two have the same row.
+    pub(crate) fn pieces(&self) -> Result<impl Iterator<Item = Result<Self>> + Send> {
+        Ok(self.live_tables()?.map(|table| Ok(self.with_tables(vec![table?]))))
+    }
+
+    fn live_tables(&self) -> Result<impl Iterator<Item = Result<StateTable>> + Send> {
+        let in_memory = self.tables.iter().map(|table| (OperatorId(0), table.clone()));
+        let in_memory = Merger::default().older(in_memory.collect())?;
+        let spooled = self.spool.iter().flat_map(|(spool, operator)| spool.read(*operator));
+        Ok(spooled.chain(in_memory.into_iter().map(|(_, table)| Ok(table))))
+    }
+
+    fn with_tables(&self, tables: Vec<StateTable>) -> Self {
+        Self {
             tables,
             spool: None,
             key_groups: self.key_groups.clone(),
             upgrader: self.upgrader.clone(),
-        };
-        let in_memory = self.tables.iter().map(|table| (OperatorId(0), table.clone()));
-        let in_memory = Merger::default().older(in_memory.collect())?;
-        let spooled = self.spool.iter().flat_map(|(spool, operator)| spool.read(*operator));
-        let mut rest = Vec::new();
-        for table in spooled.chain(in_memory.into_iter().map(|(_, table)| Ok(table))) {
-            let table = table?;
-            match choose(&table.name) {
-                Some(number) => take(number, with(vec![table]))?,
-                None => rest.push(table.of_key_groups(|group| self.key_groups.contains(&group))?),
-            }
+            takeover: self.takeover.clone(),
         }
-        Ok(with(rest))
+    }
+
+    /// Looks for the instruction to take the state over from another operator. From then on, the reader
+    /// returns the columns that it selects.
+    pub(crate) fn begin_takeover(&mut self) -> Result<Option<Arc<Takeover>>> {
+        let spooled =
+            self.spool.iter().flat_map(|(spool, id)| spool.read_named(*id, takeover::TABLE));
+        let in_memory = self.tables.iter().filter(|table| table.name == takeover::TABLE);
+        let tables = spooled.chain(in_memory.cloned().map(Ok)).collect::<Result<_>>()?;
+        let found = self.with_tables(tables).list(takeover::TABLE, takeover::VERSION)?;
+        self.takeover = found.first().map(Takeover::of_rows).transpose()?.map(Arc::new);
+        Ok(self.takeover.clone())
     }
 
     /// Converts tables of earlier versions while they are read.
@@ -114,7 +141,8 @@ impl StateReader {
         let named = named.map(|table| (OperatorId(0), table.clone())).collect();
         for (_, mut table) in Merger::default().older(named)? {
             let stored = table.version;
-            let upgrader = self.upgrader.as_ref().filter(|it| it.upgrades(name, stored..version));
+            let upgrader = self.upgrader.as_ref().filter(|_| self.takeover.is_none());
+            let upgrader = upgrader.filter(|it| it.upgrades(name, stored..version));
             if stored != version && upgrader.is_none() {
                 return Err(rainstorm_core::Error::Restore {
                     what: format!("state table {name}"),
@@ -130,9 +158,11 @@ impl StateReader {
                 let rows = narrow::widen(&rows);
                 let rows =
                     rows.map_err(|error| rainstorm_core::Error::compute("widen state", error))?;
-                found.push(match upgrader {
-                    Some(upgrader) => upgrader.upgrade(name, stored..version, rows)?,
-                    None => rows,
+                let selection = self.takeover.as_ref().and_then(|it| it.selections.get(name));
+                found.push(match (upgrader, selection) {
+                    (Some(upgrader), _) => upgrader.upgrade(name, stored..version, rows)?,
+                    (None, Some(selection)) => selection.apply(&rows)?,
+                    (None, None) => rows,
                 });
             }
         }

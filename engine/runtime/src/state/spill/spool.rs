@@ -15,8 +15,8 @@ use crate::state::{StateTable, StateTables};
 #[derive(Debug)]
 pub struct StateSpool {
     file: SpillFile,
-    /// One state file for each table, newest first.
-    tables: Vec<(OperatorId, Extent)>,
+    /// One state file for each table, with its name, newest first.
+    tables: Vec<(OperatorId, String, Extent)>,
 }
 
 impl StateSpool {
@@ -35,20 +35,36 @@ impl StateSpool {
     pub fn push_older(&mut self, tables: StateTables) -> Result<()> {
         for (operator, table) in tables.into_iter().rev() {
             let encoded = file::encode([(operator, &table)])?.concat();
-            self.tables.push((operator, self.file.append(&encoded)?));
+            self.tables.push((operator, table.name, self.file.append(&encoded)?));
         }
         Ok(())
     }
 
     /// Returns whether there are tables of an operator.
     pub(crate) fn has(&self, operator: OperatorId) -> bool {
-        self.tables.iter().any(|(of, _)| *of == operator)
+        self.tables.iter().any(|(of, ..)| *of == operator)
     }
 
     /// Reads the tables of an operator, oldest first.
     pub(crate) fn read(&self, operator: OperatorId) -> impl Iterator<Item = Result<StateTable>> {
-        let extents = self.tables.iter().rev().filter(move |(of, _)| *of == operator);
-        extents.flat_map(|(_, extent)| match self.read_table(*extent) {
+        self.read_where(move |of, _| of == operator)
+    }
+
+    /// Reads the pieces of one table of an operator, oldest first.
+    pub(crate) fn read_named(
+        &self,
+        operator: OperatorId,
+        name: &'static str,
+    ) -> impl Iterator<Item = Result<StateTable>> {
+        self.read_where(move |of, table| of == operator && table == name)
+    }
+
+    fn read_where(
+        &self,
+        is_wanted: impl Fn(OperatorId, &str) -> bool,
+    ) -> impl Iterator<Item = Result<StateTable>> {
+        let extents = self.tables.iter().rev().filter(move |(of, name, _)| is_wanted(*of, name));
+        extents.flat_map(|(.., extent)| match self.read_table(*extent) {
             Ok(pieces) => pieces.into_iter().map(|(_, table)| Ok(table)).collect(),
             Err(error) => vec![Err(error)],
         })

@@ -21,7 +21,9 @@ use crate::migration::Upgrader;
 use crate::operator::failures::OnFailure;
 use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
 use crate::reject::{DeadLetter, late_letters};
-use crate::state::{Counts, StateReader, StateSpool, StateTable, StateWriter, TaskSnapshot};
+use crate::state::{
+    Counts, StateReader, StateSpool, StateTable, StateWriter, Takeover, TaskSnapshot,
+};
 
 /// A chain of operators; only the first may have several input ports.
 #[derive(Default)]
@@ -37,6 +39,18 @@ pub(crate) struct Chain {
     tick: TimestampMs,
     /// The rest of the current step, and the operator that receives it next.
     rest: Option<(Step, usize)>,
+    /// The operators that have yet to complete a takeover.
+    heirs: Vec<Heir>,
+    /// The operator whose output is dropped, because the next ones have it in their state.
+    muted: Option<usize>,
+}
+
+/// An operator that takes over the state of another.
+pub(crate) struct Heir {
+    /// Its place in the chain.
+    pub(crate) index: usize,
+    pub(crate) takeover: Arc<Takeover>,
+    pub(crate) state: StateReader,
 }
 
 /// An event that travels down the chain. Each operator receives it after all output that the
@@ -123,8 +137,8 @@ impl Chain {
         unmatched: &BTreeSet<OperatorId>,
         spool: Option<&Arc<StateSpool>>,
     ) -> Result<Self> {
-        let mut links = Vec::with_capacity(nodes.len());
-        for node in nodes {
+        let (mut links, mut heirs) = (Vec::with_capacity(nodes.len()), Vec::new());
+        for (index, node) in nodes.iter().enumerate() {
             let mut operator = operator::build(node, context)?;
             let layout = operator.spill_layout().filter(|_| memory.spill_disk().is_some());
             let spills = layout.is_some();
@@ -141,11 +155,15 @@ impl Chain {
                         .upgraded_by(Upgrader::new(node, context.key_group_count));
                 if let Some(spool) = spool {
                     state = state.with_spool(spool, node.id);
-                    if !spills {
+                }
+                let takeover = state.begin_takeover()?;
+                if takeover.as_ref().is_none_or(|takeover| takeover.inputs.is_empty()) {
+                    if spool.is_some() && !spills {
                         state = state.divert(|_| None, |_, _| Ok(()))?;
                     }
+                    operator.restore(&state)?;
                 }
-                operator.restore(&state)?;
+                heirs.extend(takeover.map(|takeover| Heir { index, takeover, state }));
             }
             let name = node.spec.facts().name;
             let output = Output::of(name, Arc::clone(memory));
@@ -168,10 +186,9 @@ impl Chain {
             links,
             subtask: context.subtask,
             memory: Some(Arc::clone(memory)),
-            now: 0,
-            tick: 0,
-            rest: None,
+            heirs,
             follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
+            ..Self::default()
         })
     }
 
@@ -253,6 +270,26 @@ impl Chain {
         (self.rest, self.now) = (Some((step, first)), now);
     }
 
+    /// Like [`begin`](Self::begin), for rows that enter at an operator, or after the last one.
+    pub(crate) fn begin_at(
+        &mut self,
+        index: usize,
+        (port, rows): (usize, Batch),
+        now: TimestampMs,
+    ) {
+        (self.rest, self.now) = (Some((Step::Rows(port, rows), index)), now);
+    }
+
+    /// Removes the operators that have yet to complete a takeover.
+    pub(crate) fn take_heirs(&mut self) -> Vec<Heir> {
+        std::mem::take(&mut self.heirs)
+    }
+
+    /// Drops whatever an operator emits from now on, or no longer does.
+    pub(crate) fn mute(&mut self, index: Option<usize>) {
+        self.muted = index;
+    }
+
     /// Continues the step until it has an output; `None` at its end. The last operator with pending
     /// output is served first, so that little is buffered between operators.
     pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
@@ -313,6 +350,9 @@ impl Chain {
 
     /// Delivers a step to an operator. After the last operator, it becomes the chain's output.
     fn deliver(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
+        if self.muted.is_some_and(|muted| index > muted) {
+            return Ok(None);
+        }
         // The previous operator has emitted everything, so no retraction can reach it any more. The
         // next one must not emit a result that lacks a failed row.
         if matches!(step, Step::Barrier | Step::Watermark(Watermark::MAX))
@@ -347,7 +387,8 @@ impl Chain {
 
     /// Returns the processing time at which a timer is due next.
     pub(crate) fn next_timer(&self) -> Option<TimestampMs> {
-        self.links.iter().filter_map(Link::next_timer).min()
+        let reached = self.links.iter().take(self.muted.map_or(usize::MAX, |muted| muted + 1));
+        reached.filter_map(Link::next_timer).min()
     }
 
     /// Returns whether no further input can change the output.

@@ -6,6 +6,7 @@ mod deferred;
 mod flush_timer;
 mod lookups;
 mod patience;
+mod takeover;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
@@ -206,7 +207,7 @@ impl Running {
         let input = open_input(&mut task, stage, &context, sources).await?;
         let dead_letters = DeadLetterOutput::open(&mut task, stage);
         let output = TaskOutput::open(&mut task, stage).await?;
-        Ok(Self {
+        let mut running = Self {
             input,
             chain,
             lookups: Lookups::open(stage, &task.connectors)?,
@@ -228,7 +229,8 @@ impl Running {
             usage: Vec::new(),
             unaccounted_bytes: 0,
             events: 0,
-        })
+        };
+        Box::pin(running.take_over(stage, &context)).await.map(|()| running)
     }
 
     /// After a restore, emits the source's watermark before the first row.
@@ -399,6 +401,10 @@ impl Running {
     /// Runs a step through the chain, writing its output as it is produced.
     async fn step(&mut self, step: Step, now: Now) -> Result<()> {
         self.chain.begin(step, now.wall_ms);
+        self.finish_step(now).await
+    }
+
+    async fn finish_step(&mut self, now: Now) -> Result<()> {
         while let Some(emitted) = self.chain.pull()? {
             let meter = &self.metrics.outlet;
             match emitted {

@@ -38,6 +38,16 @@ impl GroupAggregate {
         outcome
     }
 
+    /// Emits each result again that has been emitted and not retracted.
+    pub(crate) fn repeat_results(&mut self, out: &mut Output) -> Result<()> {
+        let ids = (0..self.table.id_bound() as u32).filter(|id| self.groups.emitted[*id as usize]);
+        for ids in ids.collect::<Vec<_>>().chunks(self.groups_at_once()) {
+            let columns = self.read(ids)?;
+            self.emit(Changes { ids: ids.to_vec(), columns, weights: None }, out)?;
+        }
+        Ok(())
+    }
+
     /// Emits the changes of the groups that have had a result.
     fn emit_updates(&mut self, at_once: usize, out: &mut Output) -> Result<()> {
         let mut before = self.before.take();
