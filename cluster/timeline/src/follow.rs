@@ -34,23 +34,38 @@ impl Timeline {
         is_eager: bool,
     ) -> Result<(Snapshot, Follower)> {
         let handle = self.load(relation).await?;
-        let url = handle.url.clone();
         let followed = self.change(|shared| {
-            shared.last_number += 1;
-            let (number, relation) = (shared.last_number, shared.state.relations.get_mut(&url)?);
-            let snapshot = relation.snapshot(Timestamp::MAX)?;
-            relation.followers.insert(number, Position { changed: snapshot.changed, is_eager });
-            let checkpoint = relation.stored.checkpoint.as_ref().map(|it| it.number);
-            count_subscribers(shared, &url);
-            Some((snapshot, number, checkpoint))
+            let snapshot = shared.state.relations.get(&handle.url)?.snapshot(Timestamp::MAX)?;
+            let position = Position { changed: snapshot.changed, is_eager };
+            Some((snapshot, Follower::at(self, shared, &handle.url, position)?))
         });
-        let (snapshot, number, checkpoint) = followed.ok_or_else(|| dropped(&url))?;
-        let changed = handle.changed.subscribe();
-        Ok((snapshot, Follower { timeline: Arc::clone(self), url, number, changed, checkpoint }))
+        followed.ok_or_else(|| dropped(&handle.url))
     }
 }
 
 impl Follower {
+    /// Registers a follower at a position of a relation, which keeps its changes from there on.
+    pub(crate) fn at(
+        timeline: &Arc<Timeline>,
+        shared: &mut Shared,
+        url: &str,
+        position: Position,
+    ) -> Option<Self> {
+        shared.last_number += 1;
+        let (number, relation) = (shared.last_number, shared.state.relations.get_mut(url)?);
+        relation.followers.insert(number, position);
+        let checkpoint = relation.stored.checkpoint.as_ref().map(|it| it.number);
+        let changed = relation.handle.changed.subscribe();
+        count_subscribers(shared, url);
+        Some(Self {
+            timeline: Arc::clone(timeline),
+            url: url.to_owned(),
+            number,
+            changed,
+            checkpoint,
+        })
+    }
+
     /// Takes the changes up to a timestamp that it has not taken yet, oldest first. Returns `None` if
     /// it cannot follow them any more.
     ///

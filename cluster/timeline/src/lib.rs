@@ -5,7 +5,8 @@
 //!
 //! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
 //! - `caching`: reads relations through the keyed store, and keeps that current
-//! - `read`, `write`, `views`, `follow`: the operations of statements, views and subscribers
+//! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
+//! - `succession`, `follow`: replace a relation by another, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
 //! - `keyed`: the keyed store, a cache of rows
@@ -20,6 +21,7 @@ mod follow;
 mod keyed;
 mod log;
 mod maintenance;
+mod mirrors;
 mod opener;
 mod read;
 mod schedule;
@@ -27,6 +29,7 @@ mod schedule;
 mod simulation;
 mod sink;
 mod state;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -37,9 +40,11 @@ pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 
 pub use self::caching::{Probe, stored_bytes, with_uncommitted};
 pub use self::follow::Follower;
+pub use self::mirrors::MirrorWrite;
 pub use self::opener::Opener;
 pub use self::read::{Behind, Moment};
 pub use self::state::record::{Checkpoint, Input, ViewSpec};
+pub use self::succession::HeldView;
 pub use self::timeline::Timeline;
 pub use self::views::{ViewCommit, ViewJob};
 pub use self::write::{Access, Locks, Write};

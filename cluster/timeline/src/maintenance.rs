@@ -281,13 +281,18 @@ fn plan(
     notes.retain(|url, _| state.relations.contains_key(url));
     let (mut plan, mut unused, mut in_memory) = (Plan::default(), Vec::new(), Vec::new());
     for (url, relation) in &state.relations {
+        if state.successor(url).is_some() {
+            continue;
+        }
         let notes = notes.entry(url.clone()).or_default();
         if notes.changed.0 != relation.stored.changed || notes.changed.1.is_zero() {
             notes.changed = (relation.stored.changed, now);
         }
         let Relation { stored, handle, .. } = relation;
         let is_table = stored.view.is_none() && !stored.definition.is_log;
-        let is_unused = Arc::strong_count(handle) == 1 && !state.is_followed(relation);
+        let is_unused = Arc::strong_count(handle) == 1
+            && !state.is_followed(relation)
+            && stored.checkpoint.is_none();
         if is_table && is_unused && relation.unstored().next().is_none() {
             unused.extend(
                 (now >= notes.changed.1 + UNUSED && notes.second_round.is_none())

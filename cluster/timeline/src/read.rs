@@ -17,6 +17,7 @@ use crate::files::{busy, dropped};
 use crate::log::superseded;
 use crate::schedule::{Common, DemandId};
 use crate::state::State;
+use crate::state::relation::Relation;
 use crate::timeline::Timeline;
 
 /// How long a request for the new rows of an `http` table waits for one.
@@ -178,8 +179,13 @@ impl Timeline {
         if let Request::Tail { next_row, until: None, .. } = request {
             self.await_row(url, next_row).await?;
         }
-        let relation = self.with(url, |relation| Arc::clone(&relation.stored.definition))?;
+        let relation = self.current(url).ok_or_else(|| dropped(url))?;
         self.load(&relation).await?;
+        if let Request::Changes { after, .. } = &request
+            && let Some(predecessor) = self.predecessor_at(relation.url(), *after)
+        {
+            self.load(&predecessor).await?;
+        }
         let mut reply = reply(&self.shared().state, &request).ok_or_else(|| Error::External {
             message: format!("the leader no longer has the changes of '{}'", relation.name),
             is_transient: true,
@@ -232,18 +238,29 @@ impl Timeline {
 /// Returns `None` if the relation is not exact at the tick, or lacks changes that the reader needs.
 pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
     let exact = |url: &str, at: Timestamp| {
-        let relation = state.relations.get(url)?;
+        let relation = read_at(state.current(url)?, at, state)?;
         state.schedule.span(relation.id, at).map(|_| relation)
     };
+    // The position of a reader tells which of the relations that replace each other it has read.
+    let rows = |relation: &Relation, at| {
+        let snapshot = relation.snapshot(at)?;
+        Some(Snapshot { changed: snapshot.changed.max(relation.stored.since()), ..snapshot })
+    };
     Some(match request {
-        Request::Snapshot { url, at } => Reply::Snapshot(exact(url, *at)?.snapshot(*at)?),
+        Request::Snapshot { url, at } => Reply::Snapshot(rows(exact(url, *at)?, *at)?),
         Request::Changes { url, after, until } => {
-            let stored = &exact(url, *until)?.stored;
-            let changes = stored.between(*after, *until);
-            let parts = changes.flat_map(|change| change.parts.iter().cloned()).collect();
-            let changed = stored.between(*after, *until).last().map_or(*after, |change| change.at);
-            (stored.can_follow(*after) && after <= until)
-                .then_some(Reply::Changes { parts, changed })?
+            let (new, old) = (exact(url, *until)?, read_at(state.current(url)?, *after, state)?);
+            if !old.stored.can_follow(*after) || after > until {
+                return None;
+            }
+            let changes = || old.stored.between(*after, *until);
+            let parts = changes().flat_map(|change| change.parts.iter().cloned()).collect();
+            if old.id == new.id {
+                Reply::Changes { parts, changed: changes().last().map_or(*after, |it| it.at) }
+            } else {
+                let before = old.snapshot(Timestamp::MAX)?;
+                Reply::Replaced { parts, before, after: rows(new, *until)? }
+            }
         }
         Request::Tail { url, next_row, until } => {
             let relation = until.map_or_else(|| state.relations.get(url), |at| exact(url, at))?;
@@ -260,6 +277,11 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
             Reply::Tail { changes: later.cloned().collect(), end_row }
         }
     })
+}
+
+/// Returns a relation, or the predecessor that views read in its place at a timestamp.
+fn read_at<'a>(relation: &'a Relation, at: Timestamp, state: &'a State) -> Option<&'a Relation> {
+    relation.stored.predecessor_at(at).map_or(Some(relation), |it| state.relations.get(&it.url))
 }
 
 /// Returns the relations at a common timestamp, or else with their newest rows.

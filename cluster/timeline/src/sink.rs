@@ -13,7 +13,7 @@ use rainstorm_engine::connector::{
     self, CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
 };
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::{Epoch, Error, Generation, JobId, Result};
+use rainstorm_engine::{Epoch, Generation, JobId, Result};
 
 use crate::files::Alone;
 use crate::opener::Opener;
@@ -66,11 +66,7 @@ impl Table {
             return self.refresh().await.map(|()| result);
         };
         let (handle, name) = (timeline.load(&self.definition).await?, &self.definition.name);
-        if timeline.is_view(&handle.url) {
-            return Err(Error::Invalid(format!(
-                "cannot write '{name}': its files belong to a view"
-            )));
-        }
+        timeline.check_writable(&handle.url, name)?;
         // The difference must have the columns that ALTER TABLE has added since the last write.
         if timeline
             .with(&handle.url, |it| has_added_columns(&self.definition, &it.stored.definition))?

@@ -125,7 +125,7 @@ impl ViewJob {
 }
 
 impl Timeline {
-    /// Makes a relation a view, unless it is one.
+    /// Makes a relation a view. If it is one, only its period may change.
     ///
     /// # Errors
     /// `Storage` if the files of an input cannot be listed, or the record cannot be stored.
@@ -136,8 +136,9 @@ impl Timeline {
     ) -> Result<()> {
         let mut inputs = Vec::with_capacity(spec.inputs.len());
         for input in &spec.inputs {
-            let handle = self.load(&input.relation).await?;
-            let is_table = self.with(&handle.url, |input| input.stored.view.is_none())?;
+            let current = self.current(input.relation.url());
+            let handle = self.load(current.as_ref().unwrap_or(&input.relation)).await?;
+            let is_table = self.with(&handle.url, |input| !input.stored.has_owner())?;
             if is_table && !self.is_view(view.url()) {
                 // Jobs' commits are absorbed with the columns of the table's definition.
                 self.redefine(&handle, &input.relation).await?;
@@ -145,10 +146,12 @@ impl Timeline {
             inputs.push(handle);
         }
         let alone = Alone::lock(&self.load(view).await?).await;
-        if self.is_view(view.url()) {
-            return Ok(());
-        }
-        self.commit(self.view_entries(view, spec, None)?, (alone, inputs)).await.map(drop)
+        let entries = match self.with(view.url(), |known| known.stored.view.clone())? {
+            None => self.view_entries(view, spec, None)?,
+            Some(known) if known.period_ms == spec.period_ms => return Ok(()),
+            Some(_) => vec![(view.url().to_owned(), Entry::Period { period_ms: spec.period_ms })],
+        };
+        self.commit(entries, (alone, inputs)).await.map(drop)
     }
 
     /// Makes a table a view that has a checkpoint. Its files have the rows of that checkpoint, and no
@@ -173,7 +176,8 @@ impl Timeline {
         checkpoint: Option<Checkpoint>,
     ) -> Result<Vec<(String, Entry)>> {
         let inputs = spec.inputs.iter().map(|input| input.relation.url());
-        let inputs = inputs.map(|url| self.with(url, |relation| relation.definition_entry()));
+        let entry = |url| Some(self.shared().state.current(url)?.definition_entry());
+        let inputs = inputs.map(|url| entry(url).ok_or_else(|| dropped(url)));
         let mut entries = inputs.collect::<Result<Vec<_>>>()?;
         let foreign = self.with(view.url(), |relation| relation.stored.foreign)?;
         let own = [
@@ -243,11 +247,11 @@ impl Timeline {
 
     /// Returns the timestamps of the last changes of a view's managed inputs, and of their inputs.
     fn changes_of_ancestors(&self, url: &str) -> Vec<watch::Receiver<Timestamp>> {
-        let relations = &self.shared().state.relations;
-        let (mut ancestors, mut next) = (BTreeMap::new(), Vec::from_iter(relations.get(url)));
+        let state = &self.shared().state;
+        let (mut ancestors, mut next) = (BTreeMap::new(), Vec::from_iter(state.relations.get(url)));
         while let Some(relation) = next.pop() {
             for input in relation.stored.view.iter().flat_map(|view| &view.inputs) {
-                if let Some(input) = relations.get(input.relation.url())
+                if let Some(input) = state.current(input.relation.url())
                     && ancestors.insert(input.id, input.handle.changed.subscribe()).is_none()
                 {
                     next.push(input);

@@ -91,19 +91,24 @@ impl Timeline {
         }
     }
 
+    /// Refuses a write, under this name, to the files of a view or of a shared source.
+    pub(crate) fn check_writable(&self, url: &str, name: &str) -> Result<()> {
+        let owner = match self.with(url, |it| (it.stored.has_owner(), it.stored.view.is_some()))? {
+            (false, _) => return Ok(()),
+            (true, true) => "a view",
+            (true, false) => "a source",
+        };
+        Err(Error::Invalid(format!("cannot write '{name}': its files belong to {owner}")))
+    }
+
     /// Gives a relation another definition. Its recent changes are first stored with the old one.
     pub(crate) async fn redefine(
         self: &Arc<Self>,
         handle: &Arc<Handle>,
         new: &Arc<Definition>,
     ) -> Result<()> {
-        let (old, is_view) = self.with(&handle.url, |it| {
-            (Arc::clone(&it.stored.definition), it.stored.view.is_some())
-        })?;
-        if is_view {
-            let message = format!("cannot write '{}': its files belong to a view", new.name);
-            return Err(Error::Invalid(message));
-        }
+        self.check_writable(&handle.url, &new.name)?;
+        let old = self.with(&handle.url, |it| Arc::clone(&it.stored.definition))?;
         // The parts of a log have their own columns.
         if old == *new || old.is_log {
             return Ok(());

@@ -100,11 +100,19 @@ impl Timeline {
         relation: &Arc<Definition>,
         may_load: bool,
     ) -> Option<Arc<Entry>> {
+        let is_stored = || self.with(url, |it| covers(&it.stored.definition, relation));
+        let is_known = |entry: &Arc<Entry>| covers(&entry.relation, relation);
+        if let Some(entry) = lock(&self.keyed.entries).get(url).filter(|entry| is_known(entry)) {
+            return Some(Arc::clone(entry));
+        }
+        let is_stored = is_stored().unwrap_or(false);
         let mut entries = lock(&self.keyed.entries);
         match entries.get(url) {
             Some(entry) if covers(&entry.relation, relation) => return Some(Arc::clone(entry)),
             Some(entry) if may_load && covers(relation, &entry.relation) => entry.ended.cancel(),
             Some(entry) if may_load && entry.relation.key != relation.key => entry.ended.cancel(),
+            // A column has been dropped.
+            Some(entry) if may_load && is_stored => entry.ended.cancel(),
             None if may_load => {}
             _ => return None,
         }

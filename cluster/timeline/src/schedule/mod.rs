@@ -79,6 +79,10 @@ struct Relation {
     spans: Spans,
     /// The timestamp of its last change.
     changed: Timestamp,
+    /// The timestamp at which it has replaced another relation. It is not exact before that.
+    since: Timestamp,
+    /// Whether it will never be exact again.
+    has_ended: bool,
     dependents: BTreeSet<RelationId>,
     view: Option<View>,
 }
@@ -236,6 +240,48 @@ impl Schedule {
         }
     }
 
+    /// Gives a table that has just been added the bounds that its records have set.
+    pub(crate) fn restore_bounds(
+        &mut self,
+        id: RelationId,
+        since: Timestamp,
+        end: Option<Timestamp>,
+    ) {
+        let now = self.now();
+        let Some(relation) = self.relations.get_mut(&id) else { return };
+        let changed = relation.changed.max(since);
+        (relation.since, relation.changed, relation.has_ended) = (since, changed, end.is_some());
+        relation.spans = Spans::default();
+        if end.is_none() {
+            relation.spans.push(Span { from: now, until: Timestamp::MAX, changed });
+        }
+    }
+
+    /// Notes that a relation is not exact from the timestamp of a record on.
+    pub(crate) fn end(&mut self, id: RelationId, at: Timestamp) {
+        self.leave_inputs(id);
+        self.close(id, at);
+        self.relations.entry(id).and_modify(|relation| relation.has_ended = true);
+    }
+
+    /// Makes the views of a relation that has ended read another, which thereby changes for them.
+    pub(crate) fn succeed(&mut self, old: Option<RelationId>, new: RelationId, at: Timestamp) {
+        let ended = old.and_then(|old| self.relations.get_mut(&old));
+        let dependents = ended.map(|it| std::mem::take(&mut it.dependents)).unwrap_or_default();
+        for dependent in &dependents {
+            let inputs = self.view_mut(*dependent).into_iter().flat_map(|it| &mut it.shape.inputs);
+            inputs.filter(|input| Some(**input) == old).for_each(|input| *input = new);
+        }
+        let was_open = self.is_open(new);
+        self.close(new, at);
+        let Some(relation) = self.relations.get_mut(&new) else { return };
+        relation.dependents.extend(dependents);
+        (relation.since, relation.changed, relation.spans) = (at, at, Spans::default());
+        if was_open {
+            relation.spans.push(Span { from: at, until: Timestamp::MAX, changed: at });
+        }
+    }
+
     fn leave_inputs(&mut self, id: RelationId) {
         let view = self.relations.get_mut(&id).and_then(|relation| relation.view.take());
         for input in view.into_iter().flat_map(|view| view.shape.inputs) {
@@ -288,6 +334,10 @@ impl Schedule {
         (view.has_job, view.is_restless) = (has_job, is_restless);
         // A job that has just started catches up at once.
         view.due = has_job.then_some(Duration::ZERO);
+    }
+
+    pub(crate) fn set_period(&mut self, id: RelationId, period: Duration) {
+        self.view_mut(id).into_iter().for_each(|view| view.shape.period = period);
     }
 
     /// Sets whether readers give up on a view that is behind.

@@ -54,9 +54,12 @@ impl Schedule {
         let until = ends.min().flatten().filter(|_| !view.shape.uses_clock).unwrap_or(at);
         let Some(relation) = self.relations.get_mut(&id) else { return };
         if outcome.has_output {
-            relation.changed = at;
+            relation.changed = at.max(relation.since);
         }
-        relation.spans.push(Span { from: at, until, changed: relation.changed });
+        let from = at.max(relation.since);
+        if from <= until {
+            relation.spans.push(Span { from, until, changed: relation.changed });
+        }
         let Some(view) = &mut relation.view else { return };
         view.is_running &= view.queue.front().is_some_and(|tick| *tick > at);
         view.queue.retain(|tick| *tick > at);
@@ -137,11 +140,12 @@ impl Schedule {
         }
     }
 
-    /// Returns the views among these relations and their ancestors, or `None` if a relation is gone.
+    /// Returns the views among these relations and their ancestors, or `None` if a relation is gone
+    /// or has ended.
     fn ancestry(&self, relations: &[RelationId]) -> Option<BTreeSet<RelationId>> {
         let (mut views, mut next) = (BTreeSet::new(), relations.to_vec());
         while let Some(id) = next.pop() {
-            if let Some(view) = &self.relations.get(&id)?.view
+            if let Some(view) = &self.relations.get(&id).filter(|it| !it.has_ended)?.view
                 && views.insert(id)
             {
                 next.extend(&view.shape.inputs);

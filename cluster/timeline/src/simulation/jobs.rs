@@ -188,7 +188,7 @@ impl Simulation {
                 rows.add_parts(&parts);
                 (changed, rows)
             }
-            Reply::Tail { .. } => panic!("no request has asked for that"),
+            Reply::Tail { .. } | Reply::Replaced { .. } => panic!("no request has asked for that"),
         })
     }
 

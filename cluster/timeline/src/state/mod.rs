@@ -23,6 +23,8 @@ pub(crate) struct State {
     pub(crate) schedule: Schedule,
     pub(crate) relations: BTreeMap<String, Relation>,
     urls: BTreeMap<RelationId, String>,
+    /// For each relation that has been replaced, the one that its views follow now.
+    successors: BTreeMap<String, String>,
     /// The summary of the applied records, without its relations.
     log: Summary,
     /// The timestamp of this leader's first record.
@@ -39,6 +41,7 @@ impl State {
             schedule: Schedule::new(log.at),
             relations: BTreeMap::new(),
             urls: BTreeMap::new(),
+            successors: BTreeMap::new(),
             opened: log.at,
             garbage: Vec::new(),
             log,
@@ -47,10 +50,33 @@ impl State {
         for stored in stored.into_values() {
             state.insert(stored, true);
         }
+        // A relation that has been replaced lists predecessors too. The later successor counts.
+        let mut successors: Vec<_> = state.relations.values().collect();
+        successors.sort_by_key(|relation| relation.stored.since());
+        let successors: Vec<_> = successors.iter().map(|it| it.handle.url.clone()).collect();
+        for url in successors {
+            state.note_predecessors(&url);
+        }
         while let Some(url) = views.first().cloned() {
             state.restore_view(&url, &mut views);
         }
         state
+    }
+
+    fn note_predecessors(&mut self, url: &str) {
+        let predecessors =
+            self.relations.get(url).into_iter().flat_map(|it| &it.stored.predecessors);
+        self.successors.extend(predecessors.map(|it| (it.url.clone(), url.to_owned())));
+    }
+
+    /// Returns the relation that the views of a URL follow: the last successor, or else its own.
+    pub(crate) fn current(&self, url: &str) -> Option<&Relation> {
+        self.relations.get(self.successor(url).unwrap_or(url))
+    }
+
+    /// Returns the URL of the relation that has replaced another, directly or not.
+    pub(crate) fn successor(&self, url: &str) -> Option<&str> {
+        self.successors.get(url).map(String::as_str)
     }
 
     /// Tells the schedule of a view, after the views that it reads.
@@ -60,7 +86,8 @@ impl State {
         }
         let view = self.relations.get(url).and_then(|relation| relation.stored.view.clone());
         for input in view.iter().flat_map(|view| &view.inputs) {
-            self.restore_view(input.relation.url(), remaining);
+            let successor = self.successors.get(input.relation.url()).cloned();
+            self.restore_view(successor.as_deref().unwrap_or(input.relation.url()), remaining);
         }
         self.schedule_view(url);
     }
@@ -70,7 +97,7 @@ impl State {
         let Some(view) = stored.view.as_ref().filter(|view| !view.inputs.is_empty()) else {
             return;
         };
-        let inputs = view.inputs.iter().map(|input| self.relations.get(input.relation.url()));
+        let inputs = view.inputs.iter().map(|input| self.current(input.relation.url()));
         let inputs: Option<Vec<_>> = inputs.map(|input| Some(input?.id)).collect();
         let (id, at) = (*id, stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at));
         let (period, uses_clock) = (Duration::from_millis(view.period_ms), view.uses_clock);
@@ -89,6 +116,7 @@ impl State {
     fn insert(&mut self, stored: Stored, is_recorded: bool) {
         let (url, id) =
             (stored.definition.url().to_owned(), self.schedule.add_table(stored.changed));
+        self.schedule.restore_bounds(id, stored.since(), stored.ended);
         self.urls.insert(id, url.clone());
         self.relations.insert(url, Relation::new(id, stored, is_recorded));
     }
@@ -114,6 +142,9 @@ impl State {
         let dependents: Vec<_> = self.schedule.dependents(relation.id).collect();
         self.schedule.remove(relation.id);
         self.urls.remove(&relation.id);
+        if !relation.stored.predecessors.is_empty() {
+            self.successors.retain(|_, successor| successor != url);
+        }
         relation.handle.changed.send_replace(Timestamp::MAX);
         for dependent in dependents {
             self.check_inputs(dependent);
@@ -156,7 +187,8 @@ impl State {
             Entry::Drop => return self.remove(url),
             _ => {}
         }
-        let Some(relation) = self.relations.get_mut(url) else { return };
+        let relation = self.relations.get_mut(url).filter(|it| !it.stored.ignores(&entry));
+        let Some(relation) = relation else { return };
         let (id, stored) = (relation.id, &mut relation.stored);
         let had_inputs = stored.view.as_ref().is_some_and(|view| !view.inputs.is_empty());
         let before = (stored.retracted, stored.lost_until);
@@ -202,6 +234,11 @@ impl State {
                 let last = relation.bases.last().map_or(until, |(from, _)| until.min(*from));
                 relation.bases.retain(|(from, _)| *from >= last);
             }
+            Entry::Period { period_ms } => {
+                self.schedule.set_period(id, Duration::from_millis(period_ms));
+            }
+            Entry::End => self.schedule.end(id, at),
+            Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
             Entry::Define { .. } | Entry::Drop => {}
         }
         if may_break_views {
@@ -212,13 +249,28 @@ impl State {
         }
     }
 
+    /// Gives the views of a relation to its successor.
+    fn hand_over(&mut self, predecessor: &str, url: &str, at: Timestamp) {
+        self.successors.retain(|_, successor| successor != predecessor);
+        self.note_predecessors(url);
+        let id = |url| self.relations.get(url).map(|relation| relation.id);
+        if let Some(successor) = id(url) {
+            self.schedule.succeed(id(predecessor), successor, at);
+        }
+    }
+
     /// Marks a view as broken if it cannot follow an input from its checkpoint.
     fn check_inputs(&mut self, id: RelationId) {
         let Some(Relation { stored, handle, .. }) = self.by_id(id) else { return };
         let at = stored.checkpoint.as_ref().map_or(Timestamp::MAX, |checkpoint| checkpoint.at);
         let mut inputs = stored.view.iter().flat_map(|view| &view.inputs);
         let lost = inputs.find(|input| {
-            let known = self.relations.get(input.relation.url()).map(|relation| &relation.stored);
+            let current = self.current(input.relation.url());
+            let known = match current.and_then(|it| it.stored.predecessor_at(at)) {
+                Some(predecessor) => self.relations.get(&predecessor.url),
+                None => current,
+            };
+            let known = known.map(|relation| &relation.stored);
             known.is_none_or(|known| match input.following {
                 Following::Offsets => false,
                 Following::Insertions => known.lost_until.max(known.retracted) > at,
@@ -252,7 +304,9 @@ impl State {
     /// Drops the history of a relation that nobody needs. Returns the timestamps at which it is still
     /// read or followed. The changes between two of them may be merged.
     pub(crate) fn trim(&mut self, url: &str) -> BTreeSet<Timestamp> {
-        let Some(id) = self.relations.get(url).map(|relation| relation.id) else {
+        // The views that have yet to leave a replaced relation are those of its successor.
+        let relation = self.relations.get(url).filter(|_| self.successor(url).is_none());
+        let Some(id) = relation.map(|relation| relation.id) else {
             return BTreeSet::new();
         };
         let mut positions: BTreeSet<_> = self.readers(id).into_iter().map(|(_, at)| at).collect();
@@ -272,6 +326,7 @@ impl State {
     pub(crate) fn mergeable_runs(&mut self, url: &str) -> Vec<Vec<Arc<Change>>> {
         let boundaries = self.trim(url);
         let relation = self.relations.get(url).filter(|it| !it.stored.definition.is_log);
+        let relation = relation.filter(|_| self.successor(url).is_none());
         let changes: Vec<_> =
             relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
         let stored_until = relation.and_then(Relation::files).map(|it| it.at).unwrap_or_default();

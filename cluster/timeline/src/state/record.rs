@@ -53,6 +53,8 @@ pub(crate) enum Entry {
     },
     /// Makes the relation a view. It has a checkpoint if an earlier release has built it.
     View { spec: ViewSpec, checkpoint: Option<Checkpoint> },
+    /// Gives a view another period.
+    Period { period_ms: u64 },
     /// Commits a checkpoint of a view, with its output.
     Checkpoint {
         /// `None` for the record's timestamp: the view has no managed inputs, or has finished.
@@ -64,8 +66,25 @@ pub(crate) enum Entry {
     },
     /// Drops the changes up to a timestamp, although a view has yet to read them.
     Lose { until: Timestamp },
+    /// Ends the relation. It keeps its rows and changes, but is not exact from now on.
+    End,
+    /// Makes the relation the successor of one that has ended. The views of that one follow it.
+    Succeed {
+        predecessor: String,
+        /// Those of the predecessor's own predecessors that are still needed.
+        earlier: Vec<Predecessor>,
+    },
     /// Removes the relation.
     Drop,
+}
+
+/// A relation that another has replaced, directly or not.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Predecessor {
+    pub(crate) url: String,
+    /// The timestamp of its replacement. A reader from before it has the rows of this relation.
+    pub(crate) until: Timestamp,
 }
 
 /// A managed input of a view.
@@ -120,7 +139,14 @@ pub(crate) struct Stored {
     /// For an `http` table, the offset after its last row.
     pub(crate) rows: u64,
     pub(crate) view: Option<ViewSpec>,
+    /// A table has one if a shared source writes it.
     pub(crate) checkpoint: Option<Checkpoint>,
+    /// The timestamp from which on it is not exact.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ended: Option<Timestamp>,
+    /// The relations that it has replaced, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) predecessors: Vec<Predecessor>,
 }
 
 impl Stored {
@@ -135,6 +161,35 @@ impl Stored {
             rows: 0,
             view: None,
             checkpoint: None,
+            ended: None,
+            predecessors: Vec::new(),
+        }
+    }
+
+    /// Returns whether only the job of a view, or a shared source, may change it.
+    pub(crate) fn has_owner(&self) -> bool {
+        self.view.is_some() || self.checkpoint.is_some()
+    }
+
+    /// Returns the timestamp at which it has replaced another relation, or zero.
+    pub(crate) fn since(&self) -> Timestamp {
+        self.predecessors.last().map(|last| last.until).unwrap_or_default()
+    }
+
+    /// Returns the predecessor whose rows a reader has at a timestamp, if it has not passed them all.
+    pub(crate) fn predecessor_at(&self, at: Timestamp) -> Option<&Predecessor> {
+        self.predecessors.iter().find(|predecessor| at < predecessor.until)
+    }
+
+    /// Returns whether an entry has no effect, because the relation has ended.
+    pub(super) fn ignores(&self, entry: &Entry) -> bool {
+        match entry {
+            Entry::Checkpoint { .. } | Entry::View { .. } => {
+                self.ended.is_some() && self.view.is_some()
+            }
+            Entry::End => self.ended.is_some(),
+            Entry::Succeed { .. } => !self.predecessors.is_empty(),
+            _ => false,
         }
     }
 
@@ -142,6 +197,18 @@ impl Stored {
     pub(super) fn apply(&mut self, entry: Entry, at: Timestamp) {
         let change = Change { first_at: at, at, ..Change::default() };
         match entry {
+            _ if self.ignores(&entry) => {}
+            Entry::Period { period_ms } => {
+                self.view.iter_mut().for_each(|view| view.period_ms = period_ms);
+            }
+            Entry::End => {
+                self.ended = Some(at);
+                self.view.iter_mut().for_each(|view| view.inputs.clear());
+            }
+            Entry::Succeed { predecessor, earlier } => {
+                self.predecessors = earlier;
+                self.predecessors.push(Predecessor { url: predecessor, until: at });
+            }
             Entry::Define { definition, foreign, rows } => {
                 self.definition = definition;
                 (self.foreign, self.rows) = (self.foreign.max(foreign), self.rows.max(rows));

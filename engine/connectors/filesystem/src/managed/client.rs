@@ -56,6 +56,15 @@ pub enum Reply {
         /// The timestamp of the last change, or `after` if there is none.
         changed: Timestamp,
     },
+    /// The relation has been replaced since. The changes are `parts`, minus `before`, plus `after`.
+    Replaced {
+        /// The changes of the replaced relation that the reader lacks.
+        parts: Vec<Part>,
+        /// Its last rows.
+        before: Snapshot,
+        /// The rows of its successor.
+        after: Snapshot,
+    },
     /// The recent rows. Earlier ones are in the table's files.
     Tail {
         /// The changes that have rows from `next_row` on, if the leader still has them.

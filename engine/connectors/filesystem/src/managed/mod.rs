@@ -5,12 +5,14 @@
 //! - `rows`: compares rows in bounded memory
 //! - `stored`: a relation's files, and how changes get into them
 //! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
+//! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
 //! - `ticked`, `updates`, `sink`: the managed inputs and the output of a view
 
 mod change;
 mod client;
 mod part;
+mod replaced;
 mod rows;
 mod scan;
 mod sink;
@@ -25,6 +27,7 @@ mod writer;
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::part::{ChangeFile, Part};
+pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;
 pub use self::rows::columns::conform;
 pub use self::rows::encoder::RowEncoder;

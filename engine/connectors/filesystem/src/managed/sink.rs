@@ -18,7 +18,11 @@ use super::writer::PartWriter;
 /// Returns the sink of a view, or `None` if the spec is that of another table.
 pub(crate) fn view_sink(spec: &SinkSpec, context: &ConnectorContext) -> Option<SinkRef> {
     let SinkTarget::Connector { options, .. } = &spec.target else { return None };
-    let relation = ManagedSink::of(options).transpose()?.map(|mark| mark.relation);
+    let mark = ManagedSink::of(options).transpose()?;
+    if mark.as_ref().is_ok_and(|mark| mark.is_external) {
+        return None;
+    }
+    let relation = mark.map(|mark| mark.relation);
     Some(Arc::new(ViewSink { relation, context: context.clone() }))
 }
 

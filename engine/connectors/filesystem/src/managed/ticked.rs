@@ -23,6 +23,9 @@ use serde::{Deserialize, Serialize};
 use super::change::net;
 use super::client::{Reply, Request, TimelineLink};
 use super::part::Part;
+use super::replaced::net_of_replacement;
+use super::rows::input::Batches;
+use super::snapshot::Snapshot;
 use super::updates::Updates;
 
 const FORMAT: Format = Format::new("position in the timeline", 1);
@@ -101,12 +104,15 @@ impl Scan {
                 (snapshot.changed, rows.map_ok(Batch::insert).boxed())
             }
             Reply::Changes { parts, changed } => (changed, self.changes(parts)?),
+            Reply::Replaced { parts, before, after } => {
+                (after.changed, self.replacement(parts, [before, after])?)
+            }
             Reply::Tail { .. } => return Err(Error::Internal("an unexpected reply".to_owned())),
         };
         Ok(stream::iter([Ok(Piece::Start(changed))]).chain(rows.map_ok(Piece::Rows)).boxed())
     }
 
-    fn changes(&self, parts: Vec<Part>) -> Result<BoxStream<'static, Result<Batch>>> {
+    fn changes(&self, parts: Vec<Part>) -> Result<Batches> {
         if parts.is_empty() {
             return Ok(stream::empty().boxed());
         }
@@ -117,7 +123,40 @@ impl Scan {
             return Err(Error::External { message, is_transient: true });
         }
         let changes = net(parts, &self.columns, &self.context);
-        Ok(match self.key.as_ref().filter(|_| has_retractions) {
+        if has_retractions { self.paired(changes) } else { Ok(changes) }
+    }
+
+    /// Reads the difference that the replacement of the relation makes to these columns.
+    fn replacement(&self, parts: Vec<Part>, rows: [Snapshot; 2]) -> Result<Batches> {
+        let name = self.relation.name.clone();
+        let stored = &rows[1].relation.schema;
+        if let Some(lost) =
+            self.columns.fields().iter().find(|it| stored.index_of(it.name()).is_err())
+        {
+            return Err(Error::Invalid(format!(
+                "'{name}' no longer has a column '{}'",
+                lost.name()
+            )));
+        }
+        let changes = net_of_replacement(parts, rows, &self.columns, &self.context);
+        if self.following != Following::Insertions {
+            return self.paired(changes);
+        }
+        let check = move |batch: Result<Batch>| match batch? {
+            batch if batch.weights().is_some_and(|weights| weights.values().contains(&-1)) => {
+                Err(Error::Invalid(format!(
+                    "rows of '{name}' have changed in its new version, but only insertions can be \
+                     followed"
+                )))
+            }
+            batch => Ok(batch),
+        };
+        Ok(changes.map(check).boxed())
+    }
+
+    /// Puts the two rows of each update together, if the scan needs that.
+    fn paired(&self, changes: Batches) -> Result<Batches> {
+        Ok(match &self.key {
             Some(key) if self.following == Following::Lines => {
                 Updates::new(&self.columns, key)?.into_upserts().pair(changes)
             }

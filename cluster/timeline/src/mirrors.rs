@@ -1,0 +1,66 @@
+//! Commits what a shared source has read from its database.
+//!
+//! Its tables have a checkpoint, as views have, in which the source keeps their state. One more relation,
+//! without rows, has the position in the log.
+
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+
+use crate::state::record::Entry;
+use crate::timeline::Timeline;
+
+/// What a shared source commits to one of its relations.
+#[derive(Debug, Clone)]
+pub struct MirrorWrite {
+    /// The relation. It may have gained columns, which are NULL in its earlier rows.
+    pub relation: Arc<Definition>,
+    /// The changes. A retraction equals a row of the relation in every column.
+    pub parts: Vec<Part>,
+    /// Its new state, which [`Timeline::checkpoint`] returns as the manifest.
+    pub state: Option<Arc<str>>,
+    /// Whether it gets no more changes. Its views then wait for its successor.
+    pub ends: bool,
+}
+
+impl Timeline {
+    /// Returns the rows of a mirrored table with all its committed changes.
+    ///
+    /// # Errors
+    /// `Storage` if its files cannot be listed.
+    pub async fn mirrored_rows(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<Snapshot> {
+        self.latest(&self.load(relation).await?.url)
+    }
+
+    /// Commits to several relations at one timestamp. The first commit to a relation must have a state.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn write_mirror(self: &Arc<Self>, writes: Vec<MirrorWrite>) -> Result<Timestamp> {
+        let (mut entries, mut handles) = (Vec::new(), Vec::new());
+        for MirrorWrite { relation, parts, state, ends } in writes {
+            let handle = self.load(&relation).await?;
+            let define = self.with(&handle.url, |known| {
+                let is_known = known.is_recorded && known.stored.definition == relation;
+                let (definition, foreign) = (relation, known.stored.foreign);
+                (!is_known).then_some(Entry::Define { definition, foreign, rows: 0 })
+            })?;
+            let is_update = parts.iter().any(Part::has_retractions);
+            let write =
+                (!parts.is_empty()).then(|| Entry::Write { parts, is_update, notes: Vec::new() });
+            let checkpoint = state.map(|manifest| Entry::Checkpoint {
+                tick: None,
+                number: 0,
+                manifest,
+                parts: Vec::new(),
+                is_restless: false,
+            });
+            let own = [define, write, checkpoint, ends.then_some(Entry::End)];
+            entries.extend(own.into_iter().flatten().map(|entry| (handle.url.clone(), entry)));
+            handles.push(handle);
+        }
+        self.commit(entries, handles).await
+    }
+}

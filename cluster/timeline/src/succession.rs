@@ -1,0 +1,124 @@
+//! Replaces one relation by another, so that its views and subscribers continue with the difference.
+//!
+//! The replacement copies no rows. The predecessor is kept as it is until each of its readers has
+//! compared it with the successor.
+
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::managed::Snapshot;
+use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+
+use crate::follow::Follower;
+use crate::state::State;
+use crate::state::record::{Checkpoint, Entry, Predecessor};
+use crate::state::relation::{Position, Relation};
+use crate::timeline::Timeline;
+
+/// A view at one of its checkpoints. Another view can start from there while this value exists.
+#[derive(Debug)]
+pub struct HeldView {
+    /// The checkpoint.
+    pub checkpoint: Checkpoint,
+    /// The view's rows at the checkpoint.
+    pub rows: Snapshot,
+    /// They keep the later changes of its inputs.
+    _inputs: Vec<Follower>,
+}
+
+impl Timeline {
+    /// Holds a view at its last checkpoint. Returns `None` if it has none that could be continued.
+    ///
+    /// # Errors
+    /// `Storage` if its files cannot be listed.
+    pub async fn hold_view(self: &Arc<Self>, view: &Arc<Definition>) -> Result<Option<HeldView>> {
+        let handle = self.load(view).await?;
+        let held = self.change(|shared| {
+            let state = &shared.state;
+            let relation = state.relations.get(&handle.url)?;
+            let checkpoint = relation.stored.checkpoint.clone()?;
+            let (rows, at) = (relation.snapshot(Timestamp::MAX)?, checkpoint.at);
+            // An `http` table keeps its rows for every view that has no checkpoint.
+            let inputs = relation.stored.view.iter().flat_map(|view| &view.inputs);
+            let urls = inputs.filter(|it| it.following != Following::Offsets).filter_map(|input| {
+                let current = state.current(input.relation.url())?;
+                Some(current.stored.predecessor_at(at).map_or(&current.handle.url, |it| &it.url))
+            });
+            let urls: Vec<_> = urls.cloned().collect();
+            let position = Position { changed: at, is_eager: true };
+            let inputs = urls.iter().filter_map(|url| Follower::at(self, shared, url, position));
+            Some(HeldView { checkpoint, rows, _inputs: inputs.collect() })
+        });
+        Ok(held.filter(|_| handle.broken.borrow().is_none()))
+    }
+
+    /// Replaces a view or a table of a shared source, unless that has been done. Returns at once if the
+    /// timeline lacks either relation.
+    ///
+    /// # Errors
+    /// If the record cannot be stored.
+    pub async fn succeed(&self, predecessor: &str, successor: &str) -> Result<()> {
+        let earlier = {
+            let state = &self.shared().state;
+            let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
+            let Some((old, new)) = owned(predecessor).zip(owned(successor)) else { return Ok(()) };
+            if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
+                return Ok(());
+            }
+            needed_predecessors(state, old)
+        };
+        let succeed = Entry::Succeed { predecessor: predecessor.to_owned(), earlier };
+        let entries = vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
+        self.commit(entries, ()).await.map(drop)
+    }
+
+    /// Returns the relation that the views of a URL follow: its last successor, or else its own.
+    pub fn current(&self, url: &str) -> Option<Arc<Definition>> {
+        Some(Arc::clone(&self.shared().state.current(url)?.stored.definition))
+    }
+
+    /// Returns whether another relation has replaced the one with this URL.
+    pub fn is_replaced(&self, url: &str) -> bool {
+        self.shared().state.successor(url).is_some()
+    }
+
+    /// Returns the predecessor of a relation whose rows a reader has at a timestamp, if any.
+    pub(crate) fn predecessor_at(&self, url: &str, at: Timestamp) -> Option<Arc<Definition>> {
+        let relations = &self.shared().state.relations;
+        let predecessor = relations.get(url)?.stored.predecessor_at(at)?;
+        Some(Arc::clone(&relations.get(&predecessor.url)?.stored.definition))
+    }
+
+    /// Returns whether a relation has been replaced, and a view or a subscriber still has its rows.
+    pub fn is_still_read(&self, url: &str) -> bool {
+        let state = &self.shared().state;
+        let both = state.relations.get(url).zip(state.successor(url).and(state.current(url)));
+        let Some((old, new)) = both else { return false };
+        let reads_old = |at| new.stored.predecessor_at(at).is_some_and(|it| it.url == url);
+        old.followers.values().any(|follower| follower.is_eager)
+            || state.readers(new.id).into_iter().any(|(_, at)| reads_old(at))
+    }
+
+    /// Returns an input from which a view accepts only insertions, and which has been replaced since its
+    /// checkpoint.
+    pub fn replaced_append_only_input(&self, url: &str) -> Option<String> {
+        let state = &self.shared().state;
+        let stored = &state.relations.get(url)?.stored;
+        let (inputs, at) = (&stored.view.as_ref()?.inputs, stored.checkpoint.as_ref()?.at);
+        let inputs = inputs.iter().filter(|input| input.following == Following::Insertions);
+        let mut inputs =
+            inputs.filter_map(|input| Some(&state.current(input.relation.url())?.stored));
+        inputs.find(|input| at < input.since()).map(|input| input.definition.name.clone())
+    }
+}
+
+/// Returns the predecessors of a relation that still exist, or by whose URLs its views read it.
+fn needed_predecessors(state: &State, relation: &Relation) -> Vec<Predecessor> {
+    let views = state.schedule.dependents(relation.id).filter_map(|id| state.by_id(id));
+    let inputs: Vec<_> = views.flat_map(|it| &it.stored.view).flat_map(|it| &it.inputs).collect();
+    let is_needed = |predecessor: &&Predecessor| {
+        state.relations.contains_key(&predecessor.url)
+            || inputs.iter().any(|input| input.relation.url() == predecessor.url)
+    };
+    relation.stored.predecessors.iter().filter(is_needed).cloned().collect()
+}
