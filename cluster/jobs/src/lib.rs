@@ -8,6 +8,7 @@
 //! - [`codec`]: job graphs and rows on the wire
 //! - `checkpoint`: `head`, manifests and the checkpoint store
 //! - [`restore`]: whether a query can start from a checkpoint or a savepoint
+//! - `inheritance`: what the job of a view's new query takes over from the old one
 //! - `manager`: the state machine, with placement and the restart policy
 //! - [`record`]: the durable record of a named script
 //!
@@ -15,6 +16,8 @@
 
 mod checkpoint;
 pub mod codec;
+#[doc(hidden)]
+pub mod inheritance;
 pub mod json;
 mod manager;
 pub mod record;

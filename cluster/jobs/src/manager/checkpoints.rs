@@ -54,7 +54,8 @@ impl JobManager {
         if let Some(view) = self.ticked_view() {
             return view.has_tick.then_some(self.last_triggered_at + pause);
         }
-        if self.must_move || self.next_retention == Kept::ForGood {
+        let is_requested = self.view.as_ref().is_some_and(|view| view.has_tick);
+        if is_requested || self.must_move || self.next_retention == Kept::ForGood {
             return Some(self.last_triggered_at + pause);
         }
         let interval = self.graph.settings.checkpoint_interval?;

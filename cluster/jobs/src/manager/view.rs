@@ -47,6 +47,14 @@ impl JobManager {
         }
     }
 
+    /// Takes a checkpoint before it is due, unless the view takes them only at ticks.
+    #[doc(hidden)]
+    pub fn handle_request(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.ticked_view().is_none() {
+            self.handle_tick(now, effects);
+        }
+    }
+
     /// Returns whether a move or a savepoint waits for a tick.
     #[doc(hidden)]
     #[must_use]

@@ -216,6 +216,7 @@ async fn drive_to_end(
                 manager.handle_message(clock.instant(), message, &mut effects);
             }
             () = next_tick(driver.view.as_mut()) => manager.handle_tick(clock.instant(), &mut effects),
+            () = driver.job.checkpoint_request.notified() => manager.handle_request(clock.instant(), &mut effects),
             lost = losses.next(&*clock) => driver.lose(lost, &mut manager, &mut effects),
             () = sleep_until(&*clock, manager.next_timeout()) => {
                 if manager.state() == JobState::Restarting {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_engine::batch_query::source_of;
 use rainstorm_engine::connector::{CommitId, SplitState};
+use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::{Epoch, Error, Generation, Result, StageId};
 use rainstorm_jobs::{
     CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, OperatorKey,
-    Prepared, RestorePoint, restore,
+    Prepared, RestorePoint, SourceState, restore,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -102,9 +103,20 @@ impl Preparation {
     async fn beginning(&self) -> Result<Prepared> {
         if let Some(path) = &self.config.from {
             let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
-            return Ok(from_checkpoint(restore::savepoint(&self.graph, path, saved)?));
+            let mut saved = restore::savepoint(&self.graph, path, saved)?;
+            // The seed of a view has no positions for the tables that are read again.
+            let is_missing = |spec: &SourceSpec| !saved.sources.contains_key(&OperatorKey(spec.id));
+            for (stage, splits) in self.list_splits(is_missing).await? {
+                let sources = self.graph.stage(stage).source.iter();
+                saved.sources.extend(sources.map(|spec| {
+                    let (table, splits) = (spec.table.clone(), splits.clone());
+                    (OperatorKey(spec.id), SourceState { table, splits })
+                }));
+            }
+            return Ok(from_checkpoint(saved));
         }
-        let splits = self.tables.snapshot_during(&self.graph, || self.list_splits()).await?;
+        let splits =
+            self.tables.snapshot_during(&self.graph, || self.list_splits(|_| true)).await?;
         Ok(Prepared { splits, ..Prepared::default() })
     }
 
@@ -233,12 +245,15 @@ impl Preparation {
         splits.filter(|state| !state.finished).map(homes).collect()
     }
 
-    async fn list_splits(&self) -> Result<BTreeMap<StageId, Vec<SplitState>>> {
+    async fn list_splits(
+        &self,
+        is_wanted: impl Fn(&SourceSpec) -> bool,
+    ) -> Result<BTreeMap<StageId, Vec<SplitState>>> {
         // Listing splits reserves none of this budget.
         let memory = Arc::new(MemoryBudget::new(self.graph.settings.memory_budget_bytes));
         let mut splits = BTreeMap::new();
         for stage in &self.graph.stages {
-            let Some(spec) = &stage.source else { continue };
+            let Some(spec) = stage.source.as_ref().filter(|it| is_wanted(it)) else { continue };
             if let Some(recorded) = self.recorded_splits.get(&OperatorKey(spec.id)) {
                 splits.insert(stage.id, recorded.splits.clone());
                 continue;

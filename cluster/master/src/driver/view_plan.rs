@@ -58,7 +58,9 @@ impl ViewPlan {
             period_ms: settings.checkpoint_interval.unwrap_or_default().as_millis() as u64,
             uses_clock: operators().any(|spec| matches!(spec, OperatorSpec::TimeFilter(_))),
         };
-        let ManagedSink { relation, has_upserts, .. } = mark;
+        let ManagedSink { relation, has_upserts, is_external } = mark;
+        // No sink has this id, so the committables of an external table stay in the checkpoint.
+        let sink = if is_external { OperatorId(0) } else { sink };
         Some(Self { relation, has_upserts, sink, ticked, has_timers, spec })
     }
 

@@ -18,7 +18,7 @@ use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
 use rainstorm_proto::master::{Progress, SnapshotReport};
 use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::freshness::Freshness;
 use super::late_rows::{self, LateRowWarnings};
@@ -56,6 +56,8 @@ pub struct Job {
     pub(crate) sources: SourceStatus,
     /// Why the target of a sink cannot be reached at the moment.
     pub(super) sink_wait: Mutex<Option<String>>,
+    /// Tells the driver of a view to take a checkpoint before it is due.
+    pub(crate) checkpoint_request: Notify,
 }
 
 /// The mutable status of a job.
@@ -145,6 +147,7 @@ impl Job {
             scalable: Mutex::default(),
             sources: SourceStatus::default(),
             sink_wait: Mutex::default(),
+            checkpoint_request: Notify::new(),
         };
         (job, receiver)
     }
@@ -152,6 +155,12 @@ impl Job {
     /// Returns the number that orders this start of the job among all starts of jobs.
     pub fn run(&self) -> u64 {
         self.status().run
+    }
+
+    /// Asks the job of a view that reads only external tables for a checkpoint now.
+    #[doc(hidden)]
+    pub fn request_checkpoint(&self) {
+        self.checkpoint_request.notify_one();
     }
 
     /// Takes over the run number of the adopted attempt, and the counts that it started from.
