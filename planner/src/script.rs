@@ -124,6 +124,56 @@ pub enum Step {
     /// A change to the transaction of the session.
     #[doc(hidden)]
     Transaction(TransactionStep),
+    /// A change to a running view, or a step about sinks or shared sources, which the master runs.
+    #[doc(hidden)]
+    Pipeline(PipelineStep),
+}
+
+impl ViewStep {
+    /// Creates the step of a statement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(name: String, id: String, action: ViewAction) -> Self {
+        Self { name, id, action, is_forced: false, is_implied: false }
+    }
+}
+
+/// A step that changes or describes a running pipeline. Views are named by their ids.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub enum PipelineStep {
+    /// Builds a draft from what its original has stored. A transient draft is first added to the catalog,
+    /// and is then applied.
+    Draft {
+        /// The draft.
+        draft: Arc<TableDefinition>,
+        /// KEEP STATE.
+        keeps_state: bool,
+        /// Whether the step only says what it would do.
+        explains: bool,
+    },
+    /// Replaces the original of this draft.
+    Apply(String),
+    /// SHOW DIFF.
+    Diff {
+        /// The view and its draft.
+        views: [Arc<TableDefinition>; 2],
+        /// `op`, and then the columns that both have. One whose type differs is a string.
+        schema: SchemaRef,
+    },
+    /// SHOW SINKS, of these sinks.
+    ShowSinks(Vec<String>),
+    /// SHOW SOURCES.
+    ShowSources,
+    /// Waits until a shared source has acted on the catalog.
+    Source {
+        /// The id of the source.
+        id: String,
+        /// The numbers of the tables that must be served, each with the least generation.
+        awaited: Vec<(u64, u64)>,
+        /// Whether the statement has created the source, and so drops it if that cannot begin.
+        is_new: bool,
+    },
 }
 
 /// The directory of a dropped table, which the planner had chosen.

@@ -16,7 +16,7 @@ use rainstorm_functions::Registry;
 
 use crate::catalog::{
     Column, ColumnKind, FunctionDefinition, MaterializedView, PUBLIC, Relation, RelationKind,
-    TableDefinition, ViewDefinition,
+    SinkTarget, TableDefinition, ViewDefinition,
 };
 use crate::expression::expression_sql;
 use crate::parse::pin::Pin;
@@ -177,6 +177,8 @@ impl Relation {
                 let mut table = (**table).clone();
                 table.set_indexes(&[]);
                 table.set_mutable(false);
+                table.set_dropped_columns(&[]);
+                table.detach();
                 if (table.dialect() == Dialect::Flink) != session.is_flink() {
                     table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 }
@@ -195,6 +197,9 @@ impl Relation {
 impl MaterializedView {
     fn to_sql(&self) -> String {
         let Self { table, query, record } = self;
+        if let Some(target) = table.sink_target() {
+            return self.sink_sql(target);
+        }
         let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
         let (name, names) = (identifier_sql(&table.name), names_sql(&names));
         let comment = table.comment.as_deref().map(text_sql);
@@ -203,6 +208,27 @@ impl MaterializedView {
         format!(
             "CREATE MATERIALIZED VIEW {name} ({names}){comment}\n\
              FRESHNESS = INTERVAL '{seconds}' SECOND AS\n{query}"
+        )
+    }
+
+    fn sink_sql(
+        &self,
+        SinkTarget { connector, options, key, is_key_declared, .. }: SinkTarget,
+    ) -> String {
+        let (name, from) =
+            (identifier_sql(&self.table.name), self.table.sink_input().unwrap_or_default());
+        let key = if is_key_declared {
+            format!(" PRIMARY KEY ({})", names_sql(&key))
+        } else {
+            String::new()
+        };
+        let options = [("connector".to_owned(), connector)].into_iter().chain(options);
+        let options: Vec<_> = options
+            .map(|(key, value)| format!("  {} = {}", text_sql(&key), text_sql(&value)))
+            .collect();
+        let (seconds, options) = (self.record.freshness().as_secs_f64(), options.join(",\n"));
+        format!(
+            "CREATE SINK {name} FROM {from}{key} FRESHNESS = INTERVAL '{seconds}' SECOND WITH (\n{options}\n)"
         )
     }
 }

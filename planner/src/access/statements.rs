@@ -13,7 +13,8 @@ use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
-    Show, Statement, TableCommand, Verb, ViewCommand, Write,
+    PipelineCommand, Replacement, Show, Statement, TableCommand, TableName, Verb, ViewCommand,
+    Write,
 };
 use crate::user::{Role, UserCommand};
 
@@ -213,6 +214,7 @@ impl Rights<'_> {
             // The changes to the catalog are checked afterwards.
             ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
             ViewCommand::Index(IndexCommand::Create { relation, .. }) => self.check_owns(relation),
+            ViewCommand::Pipeline(command) => self.check_pipeline_command(command),
             ViewCommand::Subscribe(view) => self.check_privilege(view, Privilege::Select),
             ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))
             | ViewCommand::Show
@@ -220,11 +222,44 @@ impl Rights<'_> {
         }
     }
 
+    fn check_pipeline_command(self, command: &PipelineCommand) -> Checked {
+        match command {
+            PipelineCommand::Replace(Replacement { create, original, .. }) => {
+                self.check_creator()?;
+                self.check_owns(original.as_ref().unwrap_or(&create.name))?;
+                check_tables(&*create.query)
+            }
+            PipelineCommand::Apply(TableName { name, .. }) | PipelineCommand::Diff(name) => {
+                let catalog = &self.session.catalog;
+                let original =
+                    self.session.table(&name.value).and_then(|it| catalog.original_of(it));
+                self.check_owns(name)?;
+                original.map_or(Ok(()), |it| self.check_owner(Namespace::Relation, &it.name))
+            }
+            PipelineCommand::Configure(view, _)
+            | PipelineCommand::SuspendSink(view, _)
+            | PipelineCommand::DropSink(view) => self.check_owns(&view.name),
+            PipelineCommand::CreateSink(create) => {
+                self.check_creator()?;
+                self.check_owns(&create.name)?;
+                check_name(&[&create.from])?;
+                check_options(&create.options)
+            }
+            PipelineCommand::Source(source, _) => {
+                Err(only_admins(source.name.span, "manage sources"))
+            }
+            PipelineCommand::ShowSources => Err(only_admins(Span::empty(), "list sources")),
+            PipelineCommand::ShowSinks => Ok(()),
+        }
+    }
+
     fn check_alteration(self, table: &Ident, alteration: &Alteration) -> Checked {
         match alteration {
             Alteration::Add(columns, watermark) => check_columns(columns, watermark.as_ref()),
             Alteration::ModifyWatermark(_, expr) => check_tables(expr),
-            Alteration::DropWatermark | Alteration::Rename(_) => Ok(()),
+            Alteration::DropWatermark | Alteration::DropColumns(_) | Alteration::Rename(_) => {
+                Ok(())
+            }
             // An admin may have given the table a secret, which other options could send elsewhere.
             Alteration::Set(options) => {
                 check_options(options).and_then(|()| self.check_options_of(table, &["path"]))

@@ -10,31 +10,40 @@ use sqlparser::tokenizer::Span;
 
 use super::relation::PlannedRelation;
 use super::{Binder, physical};
-use crate::catalog::MaterializedView;
+use crate::catalog::{MaterializedView, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, fail};
 
 impl Binder<'_> {
     /// Reads the table of the served build, without its hidden key.
     pub(super) fn materialized(&self, view: &MaterializedView) -> Result<Arc<dyn TableSource>> {
         let MaterializedView { table: view, record, .. } = view;
-        if record.served.is_none() {
+        if view.is_sink() {
+            let message = format!("'{}' is a sink, which cannot be read", view.name);
+            return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message)));
+        } else if record.served.is_none() {
             let message = format!("materialized view '{}' has not been populated yet", view.name);
             let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
             return Err(fail(error.with_help("rainstorm.materialized_views shows its state")));
         }
         let stored = self.marked(view);
         let source = self.table_in_dialect(&stored)?;
-        if stored.columns.len() == view.columns.len() {
-            return Ok(source);
-        }
-        let plan = if let Some(plan) = source.get_logical_plan().map(Cow::into_owned) {
-            plan
-        } else {
-            let name = TableReference::bare(view.name.as_str());
-            LogicalPlanBuilder::scan(name, source, None)?.build()?
-        };
-        let columns = view.columns.iter().map(|column| physical(&column.name));
-        let plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;
-        Ok(Arc::new(PlannedRelation::new(plan)))
+        let has_hidden_key = stored.columns.len() > view.columns.len();
+        if has_hidden_key || view.hides_columns() { visible(view, source) } else { Ok(source) }
     }
+}
+
+/// Leaves only the columns of a table that the query sees.
+pub(super) fn visible(
+    table: &TableDefinition,
+    source: Arc<dyn TableSource>,
+) -> Result<Arc<dyn TableSource>> {
+    let plan = if let Some(plan) = source.get_logical_plan().map(Cow::into_owned) {
+        plan
+    } else {
+        let name = TableReference::bare(table.name.as_str());
+        LogicalPlanBuilder::scan(name, source, None)?.build()?
+    };
+    let columns = table.visible_columns().into_iter().map(|column| physical(&column.name));
+    let plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;
+    Ok(Arc::new(PlannedRelation::new(plan)))
 }

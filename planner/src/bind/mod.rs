@@ -382,7 +382,12 @@ impl ContextProvider for Binder<'_> {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
             Some(RelationKind::Table(table)) => {
                 let logs = followed(table).filter(|_| self.follows);
-                self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))
+                let source = self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))?;
+                if table.hides_columns() {
+                    materialized::visible(table, source)
+                } else {
+                    Ok(source)
+                }
             }
             Some(RelationKind::View(view)) => self.view(view),
             None => {

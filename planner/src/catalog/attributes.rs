@@ -25,6 +25,30 @@ pub(super) const NEXT_LAYOUT: &str = "attribute next layout";
 pub(super) const RENAMED_INPUTS: &str = "attribute renamed inputs";
 /// Belongs to the target of a view's job on the timeline.
 pub(super) const VIEW_OUTPUT: &str = "attribute output of";
+/// Belongs to a draft.
+pub(super) const REPLACES: &str = "attribute replaces";
+/// Belongs to a materialized view or a table of a shared source.
+pub(super) const PREDECESSOR: &str = "attribute predecessor";
+/// The columns that the older materialized views of a relation see.
+pub(super) const PINS: &str = "attribute pins";
+/// The same, in the definitions of one view's job.
+pub(super) const VISIBLE: &str = "attribute visible columns";
+/// The columns that a table has lost, and its files may still have.
+pub(super) const DROPPED: &str = "attribute dropped columns";
+/// These make a materialized view a sink, a table a shared source, and a table one of that source's.
+pub(super) const SINK: &str = "attribute sink";
+pub(super) const SOURCE: &str = "attribute source";
+pub(super) const MIRROR: &str = "attribute mirror";
+/// The attributes that need version 7 of the catalog, with the statements that set them.
+const OF_PIPELINES: [(&str, &str); 7] = [
+    (REPLACES, "replacing a materialized view"),
+    (PREDECESSOR, "replacing a materialized view"),
+    (PINS, "changing the columns of a view's input"),
+    (DROPPED, "DROP COLUMN"),
+    (SINK, "CREATE SINK"),
+    (SOURCE, "CREATE SOURCE"),
+    (MIRROR, "CREATE SOURCE"),
+];
 /// The smallest FRESHNESS in release 0.2.
 const FRESHNESS_MIN_MS_0_2: u64 = 100;
 
@@ -42,6 +66,11 @@ pub struct Index {
 /// Returns whether an option encodes an attribute.
 pub(crate) fn is_attribute(key: &str) -> bool {
     key.starts_with(PREFIX)
+}
+
+/// Returns whether a stored definition has an attribute that needs version 7 of the catalog.
+pub(crate) fn has_pipeline_attribute(sql: &str) -> bool {
+    OF_PIPELINES.iter().any(|(key, _)| sql.contains(key))
 }
 
 /// Returns whether an option holds constraints or defaults.
@@ -168,7 +197,28 @@ impl TableDefinition {
             (RENAMED_INPUTS, "renaming an input of a materialized view"),
         ];
         let has = |(key, name): (&str, _)| self.options.contains_key(key).then_some(name);
-        self.enforced_feature().or_else(|| names.into_iter().find_map(has))
+        self.enforced_feature().or_else(|| names.into_iter().chain(OF_PIPELINES).find_map(has))
+    }
+
+    /// Returns whether it has an attribute that only version 7 of the catalog has.
+    pub(crate) fn is_in_changed_pipeline(&self) -> bool {
+        OF_PIPELINES.iter().any(|(key, _)| self.options.contains_key(*key))
+    }
+
+    /// Removes what ties it to other objects of the catalog, for a copy under another name.
+    pub(crate) fn detach(&mut self) {
+        for key in [REPLACES, PREDECESSOR, PINS, SOURCE, MIRROR] {
+            self.options.remove(key);
+        }
+    }
+
+    /// Returns the names of the physical columns that it has lost.
+    pub(crate) fn dropped_columns(&self) -> Vec<String> {
+        self.attribute(DROPPED).unwrap_or_default()
+    }
+
+    pub(crate) fn set_dropped_columns(&mut self, names: &[String]) {
+        self.set_attribute(DROPPED, Some(&names).filter(|all| !all.is_empty()));
     }
 
     pub(super) fn attribute<T: DeserializeOwned>(&self, key: &str) -> Option<T> {

@@ -100,6 +100,12 @@ impl MaterializedView {
     }
 }
 
+impl std::fmt::Display for MaterializedView {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} '{}'", self.table.kind_of_view(), self.table.name)
+    }
+}
+
 /// An input that was renamed while `build` was the newest. The jobs up to that one keep the old name.
 #[derive(Serialize, Deserialize)]
 struct RenamedInput {
@@ -143,6 +149,13 @@ impl Materialization {
     #[must_use]
     pub fn build_name(&self, build: u64) -> String {
         format!("{}-{build}", self.id)
+    }
+
+    /// Returns the tables and views that its query uses, also through plain views.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inputs(&self) -> &[String] {
+        &self.relations
     }
 
     fn directory_of(build_name: &str) -> String {
@@ -192,6 +205,14 @@ impl Materialization {
     ) -> (Catalog, String) {
         let mut used = catalog.only(&self.relations, &self.functions);
         self.follow(&mut used, removals);
+        used.show_to(self);
+        if let Some(sink) = view.sink_target() {
+            sink.prepare_inputs(self, &mut used);
+            let target = sink.table_of(view);
+            let insert = format!("INSERT INTO {} {}", identifier_sql(&target.name), self.select);
+            used.put_relation(Relation::Table(Arc::new(target)));
+            return (used, insert);
+        }
         let newest = view.with_materialization(&Self { served: Some(self.build), ..self.clone() });
         let select = newest.materialization().map_or_else(|| self.select.clone(), |it| it.select);
         // The name cannot be confused with one in the query.
@@ -369,10 +390,7 @@ impl Catalog {
     pub fn materialized_views(
         &self,
     ) -> impl Iterator<Item = (&Arc<TableDefinition>, Materialization)> {
-        self.relations().filter_map(|relation| match relation {
-            Relation::Table(table) => Some((table, table.materialization()?)),
-            Relation::View(_) => None,
-        })
+        self.tables().filter_map(|table| Some((table, table.materialization()?)))
     }
 
     /// Returns the materialized views that use the table, view or function with exactly this name,

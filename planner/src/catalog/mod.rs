@@ -10,10 +10,14 @@ mod inherited;
 mod layout;
 mod materialized;
 mod metadata;
+mod mirrors;
 mod objects;
+mod pins;
 mod schemas;
+mod sinks;
 mod source;
 mod system;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +37,7 @@ use sqlparser::ast::{Expr, Query};
 
 #[doc(hidden)]
 pub use self::attributes::Index;
-pub(crate) use self::attributes::{is_attribute, is_constraint};
+pub(crate) use self::attributes::{has_pipeline_attribute, is_attribute, is_constraint};
 #[doc(hidden)]
 pub use self::changes::Difference;
 pub use self::changes::{Change, Namespace};
@@ -42,9 +46,14 @@ pub(crate) use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;
 pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};
+#[doc(hidden)]
+pub use self::mirrors::{GenerationId, Mirror, SharedSource};
 pub use self::objects::{Catalog, Unreadable};
+pub(crate) use self::sinks::SinkTarget;
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
+#[doc(hidden)]
+pub use self::versions::Draft;
 use crate::parse::pin::Pin;
 #[doc(hidden)]
 pub use crate::statement::Privilege;
@@ -414,7 +423,7 @@ impl RelationKind<'_> {
         match self {
             Self::Table(_) => "table",
             Self::View(_) => "view",
-            Self::MaterializedView(_) => "materialized view",
+            Self::MaterializedView(view) => view.table.kind_of_view(),
         }
     }
 }

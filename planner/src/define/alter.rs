@@ -10,13 +10,16 @@ use sqlparser::tokenizer::Span;
 
 use super::log::check_reads_log;
 use super::{Definer, layer};
-use crate::catalog::{Relation, TableDefinition, is_attribute};
+use crate::catalog::{Column, ColumnKind, Relation, TableDefinition, is_attribute};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::pin::Pin;
 use crate::session::Session;
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
 };
+
+/// The formats that find columns by their names.
+const BY_NAME: [&str; 4] = ["parquet", "json", "avro-confluent", "protobuf"];
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)
@@ -34,8 +37,9 @@ impl Definer<'_> {
     ) -> Result<Arc<TableDefinition>, SqlErrors> {
         let altered = Arc::new(self.redefined(session, table, alteration, span)?);
         check_reads_log(&altered, table, span)?;
-        if (altered.enforced_feature(), altered.defaults())
-            != (table.enforced_feature(), table.defaults())
+        let mut defaults = table.defaults();
+        defaults.retain(|name, _| altered.columns.iter().any(|column| column.name == *name));
+        if (altered.enforced_feature(), altered.defaults()) != (table.enforced_feature(), defaults)
         {
             let message =
                 format!("table '{}' would lose its constraints or its defaults", table.name);
@@ -106,6 +110,9 @@ impl Definer<'_> {
                     base.options.remove(&key.value);
                 }
             }
+            Alteration::DropColumns(names) => {
+                names.iter().try_for_each(|it| drop_column(&mut base, it))?;
+            }
             Alteration::Rename(_) => {}
         }
         let mut own = self.session_of(session, Pin { dialect: Some(table.dialect()), zone: None });
@@ -122,6 +129,11 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
         return Err(SqlError::at(SqlErrorCode::Exists, *span, message));
     }
     let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
+    if table.dropped_columns().iter().any(|dropped| dropped.eq_ignore_ascii_case(name)) {
+        let message =
+            format!("the files of '{}' may still have the dropped column '{name}'", table.name);
+        return Err(invalid(*span, message).with_help("choose another name"));
+    }
     let Some(option) = table.implementation().and_then(Connector::added_columns_option) else {
         return Ok(());
     };
@@ -137,6 +149,58 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
         added.push(';');
     }
     added.push_str(name);
+    Ok(())
+}
+
+/// Removes a column that nothing else in its table refers to.
+fn drop_column(
+    table: &mut TableDefinition,
+    Ident { value, span, .. }: &Ident,
+) -> Result<(), SqlError> {
+    let exact = table.columns.iter().position(|it| it.name == *value);
+    let Some(index) =
+        exact.or_else(|| table.columns.iter().position(|it| it.name.eq_ignore_ascii_case(value)))
+    else {
+        let message = format!("table '{}' has no column '{value}'", table.name);
+        return Err(SqlError::at(SqlErrorCode::UnknownColumn, *span, message));
+    };
+    let Column { name, kind, .. } = table.columns.remove(index);
+    let is_in = |sql: &str| {
+        sql.split(|it: char| !it.is_alphanumeric() && it != '_')
+            .any(|word| word.eq_ignore_ascii_case(&name))
+    };
+    let formats = table.options.iter().filter(|(key, _)| key.ends_with("format"));
+    let is_positional =
+        formats.into_iter().any(|(_, format)| !BY_NAME.iter().any(|it| format.contains(it)));
+    let uses = [
+        (table.primary_key.contains(&name), "it belongs to the primary key"),
+        (table.partitioned_by.contains(&name), "the table is partitioned by it"),
+        (table.indexes().iter().any(|it| it.columns.contains(&name)), "an index has it"),
+        (table.identities().contains_key(&name), "it is an identity column"),
+        (table.checks().values().any(|sql| is_in(sql)), "a CHECK constraint uses it"),
+        (table.event_time_path().first() == Some(&name.as_str()), "the watermark uses it"),
+        (
+            table.expressions().any(|it| is_in(&it.to_string())),
+            "a computed column or the watermark uses it",
+        ),
+        (
+            is_positional && kind == ColumnKind::Physical,
+            "the table's format finds columns by their position",
+        ),
+    ];
+    if let Some((_, reason)) = uses.into_iter().find(|(is_used, _)| *is_used) {
+        return Err(invalid(*span, format!("cannot drop column '{name}': {reason}")));
+    }
+    table.set_default(&name, None);
+    if let Some(option) = table.implementation().and_then(Connector::added_columns_option)
+        && let Some(added) = table.options.remove(option)
+    {
+        let rest: Vec<_> = added.split(';').filter(|added| *added != name).collect();
+        table.options.extend((!rest.is_empty()).then(|| (option.to_owned(), rest.join(";"))));
+    }
+    if kind == ColumnKind::Physical && table.managed().is_some() {
+        table.set_dropped_columns(&[table.dropped_columns(), vec![name]].concat());
+    }
     Ok(())
 }
 

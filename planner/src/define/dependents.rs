@@ -138,14 +138,19 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
     });
     for (space, name, _) in changes {
         let table = before.exact_table(&name).filter(|_| space == Namespace::Relation);
+        if table.is_some_and(|table| table.is_sink()) {
+            return refused(format!("'{name}' is a sink"), "use DROP SINK");
+        }
         if table.is_some_and(|table| table.is_materialized_view()) {
             let message = format!("'{name}' is a materialized view");
             return refused(message, "use DROP MATERIALIZED VIEW");
         }
+        if table.is_some_and(|table| table.generation().is_some()) {
+            let help = "use ALTER SOURCE … DROP TABLE, or DROP SOURCE";
+            return refused(format!("'{name}' belongs to a source"), help);
+        }
         if let Some(view) = before.views_using(space, &name).first() {
-            let view = &view.table.name;
-            let message =
-                format!("cannot drop or change '{name}': materialized view '{view}' depends on it");
+            let message = format!("cannot drop or change '{name}': {view} depends on it");
             return refused(message, "drop the view first, or use DROP … CASCADE");
         }
     }

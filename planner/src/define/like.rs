@@ -46,6 +46,7 @@ pub(super) fn template(
     if copy.name != table.name {
         // An index has a name of its own.
         copy.set_indexes(&[]);
+        copy.detach();
     }
     check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);

@@ -28,8 +28,6 @@ use crate::statement::{CreateMode, CreateTable, CreateView, Statement};
 use crate::{infer, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
-/// The longest time between two checkpoints, which bounds how long CREATE waits for the first.
-const CHECKPOINT_INTERVAL_MAX_MS: u64 = 10_000;
 /// How many hexadecimal digits tell a view from others of its name.
 const ID_DIGITS: usize = 12;
 /// The columns that the files of a view may have beside its own.
@@ -95,7 +93,9 @@ impl Definer<'_> {
     ) -> Result<Layout, SqlErrors> {
         let MaterializedView { table, query: text, record } = view;
         let settings = Settings::of_view(&record.settings, session.settings.timeline());
-        let session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
+        let mut session =
+            Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
+        session.catalog.show_to(record);
         let Some(Statement::Query(query)) =
             parse_script_in(text, session.settings.is_postgres())?.pop().map(|it| it.statement)
         else {
@@ -142,9 +142,7 @@ impl Definer<'_> {
 
 fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -> Materialization {
     let freshness_ms = freshness.unwrap_or(DEFAULT_FRESHNESS).as_millis() as u64;
-    // The rest of the freshness is for taking the checkpoint and publishing it.
-    let settings =
-        of.for_view((freshness_ms.saturating_mul(3) / 4).min(CHECKPOINT_INTERVAL_MAX_MS));
+    let settings = of.for_view(freshness_ms);
     let unique = unique_id().simple().to_string();
     Materialization {
         id: format!("view-{}-{}", plain_name(&create.name.value), &unique[..ID_DIGITS]),

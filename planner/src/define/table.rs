@@ -20,7 +20,7 @@ use crate::table_options::{absolute_url, check_options, is_path};
 use crate::types::type_sql;
 
 impl Definer<'_> {
-    pub(super) fn define_table(
+    pub(crate) fn define_table(
         &self,
         context: QueryContext<'_>,
         create: &CreateTable,

@@ -19,8 +19,12 @@ use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+#[doc(hidden)]
+pub use self::scope::FILTERS_ABOVE_STATE;
 pub use self::scope::{Inference, InferenceScope};
-pub(crate) use self::scope::{choose, is_written_by_jobs, note_written, registered, rows};
+pub(crate) use self::scope::{
+    choose, is_written_by_jobs, note_written, registered, remote_tables, rows,
+};
 pub(crate) use self::view::with_absolute_paths;
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};

@@ -11,11 +11,18 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::DEAD_LETTER_TABLE;
 use rainstorm_core::connector::files::InferredTable;
+use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::TableDefinition;
+use crate::catalog::{SharedSource, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::check_cancelled;
+
+/// The subject of a [choice](Inference::choose) that the planner never makes itself, and its two values.
+/// Filters then stay above aggregations, or above joins too.
+#[doc(hidden)]
+pub const FILTERS_ABOVE_STATE: [&str; 3] =
+    ["filters above state", "aggregations", "aggregations and joins"];
 
 /// Infers tables from their files for the planner.
 pub trait Inference {
@@ -39,6 +46,20 @@ pub trait Inference {
         _options: &BTreeMap<String, String>,
     ) -> rainstorm_core::Result<bool> {
         Ok(true)
+    }
+
+    /// Describes the tables of a source's database: those with these names, or else all. A name without a
+    /// schema has an empty one. It may block.
+    ///
+    /// # Errors
+    /// If the database cannot be mirrored, or lacks one of the tables.
+    #[doc(hidden)]
+    fn remote_tables(
+        &self,
+        _source: &SharedSource,
+        _names: Option<&[RemoteName]>,
+    ) -> rainstorm_core::Result<Vec<Listed>> {
+        Err(rainstorm_core::Error::Invalid("a source needs a cluster".to_owned()))
     }
 
     /// Estimates the rows of a table, if that is possible. It may block.
@@ -115,6 +136,19 @@ pub(super) fn infer(options: &BTreeMap<String, String>) -> Result<InferredTable,
 pub(crate) fn is_written_by_jobs(options: &BTreeMap<String, String>) -> Result<bool, SqlError> {
     let inference = with_state(|state| Some(Rc::clone(&state.inference)));
     inference.map_or(Ok(true), |inference| answer(inference.is_written_by_jobs(options)))
+}
+
+/// See [`Inference::remote_tables`]. The error has no position.
+pub(crate) fn remote_tables(
+    source: &SharedSource,
+    names: Option<&[RemoteName]>,
+) -> Result<Vec<Listed>, SqlError> {
+    let inference = with_state(|state| Some(Rc::clone(&state.inference)));
+    let listed = inference.map_or_else(
+        || Err(rainstorm_core::Error::Invalid("a source needs a cluster".to_owned())),
+        |inference| inference.remote_tables(source, names),
+    );
+    answer(listed).map_err(|error| SqlError { code: SqlErrorCode::InvalidStatement, ..error })
 }
 
 /// See [`Inference::rows`]. A connector may know them from the options alone.

@@ -1,5 +1,6 @@
 //! Parsing of ALTER, and of the other statements that maintain a table.
 
+use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
@@ -99,6 +100,24 @@ impl StatementParser<'_> {
         Ok(Some(MaintenanceClause::DropPartitions { partitions, if_exists }))
     }
 
+    /// Parses `[COLUMN] a, DROP [COLUMN] b` or Flink's `(a, b)`.
+    fn parse_dropped_columns(&mut self) -> Result<Vec<Ident>, SqlError> {
+        let is_list = self.parser.consume_token(&Token::LParen);
+        let mut columns = Vec::new();
+        while columns.is_empty() || self.parser.consume_token(&Token::Comma) {
+            self.accept("DROP");
+            self.accept("COLUMN");
+            if self.next_is("IF") {
+                return Err(self.refusal("DROP COLUMN IF EXISTS", "leave out IF EXISTS"));
+            }
+            columns.push(self.parser.parse_identifier()?);
+        }
+        if is_list {
+            self.parser.expect_token(&Token::RParen)?;
+        }
+        Ok(columns)
+    }
+
     fn parse_alteration(&mut self) -> Result<Alteration, SqlError> {
         if self.accept("ADD") {
             return self.parse_additions();
@@ -121,7 +140,10 @@ impl StatementParser<'_> {
             if self.accept("WATERMARK") {
                 return Ok(Alteration::DropWatermark);
             }
-            return Err(self.refusal("ALTER TABLE … DROP of a column or a constraint", REPLACE));
+            if self.next_is("PRIMARY") || self.next_is("CONSTRAINT") {
+                return Err(self.refusal("ALTER TABLE … DROP of a constraint", REPLACE));
+            }
+            return self.parse_dropped_columns().map(Alteration::DropColumns);
         }
         if self.accept("SET") {
             return Ok(Alteration::Set(self.parse_options()?));

@@ -12,6 +12,10 @@ use crate::statement::{CreateMode, CreateView, Statement};
 impl StatementParser<'_> {
     pub(super) fn parse_create(&mut self) -> Result<Statement, SqlError> {
         if self.parser.parse_keywords(&[Keyword::OR, Keyword::ALTER]) {
+            if self.accept("MATERIALIZED") {
+                let mode = CreateMode { or_replace: true, ..CreateMode::default() };
+                return self.parse_create_materialized(mode);
+            }
             return Err(self.refusal("CREATE OR ALTER", "drop the object, and create it again"));
         }
         let or_replace = self.parser.parse_keywords(&[Keyword::OR, Keyword::REPLACE]);
@@ -26,6 +30,10 @@ impl StatementParser<'_> {
             self.parse_create_materialized(mode)
         } else if self.accept("FUNCTION") {
             self.parse_create_function(mode)
+        } else if self.accept("SINK") {
+            self.parse_create_sink(mode)
+        } else if self.accept("SOURCE") {
+            self.parse_create_source(mode)
         } else if self.accept("SECRET") {
             self.parse_create_secret(mode)
         } else if self.accept("USER") {

@@ -14,6 +14,8 @@ impl StatementParser<'_> {
             () if self.accept("INDEX") => self.parse_drop_index(),
             () if self.accept("SECRET") => self.parse_drop_secret(),
             () if self.accept("USER") => self.parse_drop_user(),
+            () if self.accept("SINK") => self.parse_drop_sink(),
+            () if self.accept("SOURCE") => self.parse_drop_source(),
             () if self.accept("ROLE") => self.parse_drop_role(),
             () if self.accept("JOB") => self.parse_drop_job(),
             () if self.accept("TOKEN") => self.parse_drop_token(),

@@ -92,7 +92,8 @@ fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {
     let is_of_select = first.is_some_and(|first| first == STATE_TTL || first == ORDERED);
     let parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
     let end = Location::new(span.end.line, span.end.column.saturating_sub(2));
-    let mut parser = StatementParser { parser, source, end, is_postgres: false };
+    let mut parser =
+        StatementParser { parser, source, end, is_postgres: false, keeps_state: false };
     let (options, is_ordered) = parser
         .parse_hints(if is_of_select { STATE_TTL } else { "OPTIONS" })
         .map_err(|error| error.or_at(Span::new(end, end)))?;

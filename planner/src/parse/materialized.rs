@@ -2,20 +2,44 @@
 
 use std::time::Duration;
 
-use sqlparser::ast::Expr;
+use sqlparser::ast::{Expr, Query};
 use sqlparser::parser::Parser;
-use sqlparser::tokenizer::{Span, Token};
+use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use super::StatementParser;
 use super::interval::length_ms;
-use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{CreateMode, CreateView, Statement, TableName, ViewAlteration, ViewCommand};
+use super::tokens::is_word;
+use super::{StatementParser, pipeline};
+use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::statement::{
+    CreateMode, CreateView, PipelineCommand, Replacement, Statement, TableName, ViewAlteration,
+    ViewCommand, ViewSetting,
+};
 
 /// The smallest FRESHNESS.
 const FRESHNESS_MIN_MS: i64 = 10;
 
 fn statement(command: ViewCommand) -> Statement {
     Statement::Materialized(Box::new(command))
+}
+
+/// Removes KEEP STATE from the end of a statement about a materialized view, where it would be taken
+/// for an alias. Returns whether it was there.
+pub(super) fn take_keep_state(tokens: &mut Vec<TokenWithSpan>) -> bool {
+    let is_blank = |token: &TokenWithSpan| matches!(token.token, Token::Whitespace(_));
+    let words = || tokens.iter().enumerate().filter(|(_, token)| !is_blank(token));
+    let mut last = words().rev();
+    let (Some((_, state)), Some((_, keep)), Some((end, _))) =
+        (last.next(), last.next(), last.next())
+    else {
+        return false;
+    };
+    let is_there = is_word(state, "STATE")
+        && is_word(keep, "KEEP")
+        && words().take(5).any(|(_, token)| is_word(token, "MATERIALIZED"));
+    if is_there {
+        tokens.truncate(end + 1);
+    }
+    is_there
 }
 
 impl StatementParser<'_> {
@@ -36,11 +60,9 @@ impl StatementParser<'_> {
         if mode.temporary {
             return Err(self.refusal("a temporary materialized view", "use CREATE TEMPORARY VIEW"));
         }
-        if mode.or_replace {
-            return Err(self.refusal("CREATE OR REPLACE of a materialized view", "drop it first"));
-        }
         self.parse_view_word()?;
         let (mode, name) = (self.parse_if_not_exists(mode), self.parse_name()?);
+        let mut original = self.accept("REPLACES").then(|| self.parse_name()).transpose()?;
         let mut columns = Vec::new();
         if self.parser.consume_token(&Token::LParen) {
             if self.next_is("PRIMARY") || self.next_is("CONSTRAINT") {
@@ -62,16 +84,67 @@ impl StatementParser<'_> {
                 return Err(self.refusal("a REFRESH_MODE other than CONTINUOUS", "remove it"));
             }
         }
+        if original.is_none() && self.accept("REPLACES") {
+            original = Some(self.parse_name()?);
+        }
+        let (keeps_state, query, query_sql) = self.parse_view_query()?;
+        let create = CreateView { name, mode, columns, query, query_sql, comment };
+        if mode.or_replace && original.is_some() {
+            let message = "CREATE OR REPLACE of a draft is not supported";
+            return Err(unsupported(create.name.span, message).with_help("drop the draft first"));
+        } else if mode.or_replace || original.is_some() {
+            let replacement = Replacement { create, freshness, original, keeps_state };
+            return Ok(pipeline::statement(PipelineCommand::Replace(replacement)));
+        } else if keeps_state {
+            let message = "KEEP STATE needs OR REPLACE or REPLACES";
+            return Err(SqlError::at(SqlErrorCode::InvalidStatement, create.name.span, message));
+        }
+        Ok(statement(ViewCommand::Create(create, freshness)))
+    }
+
+    /// Parses `[KEEP STATE] AS query`. Also returns the text of the query.
+    fn parse_view_query(&mut self) -> Result<(bool, Box<Query>, String), SqlError> {
+        let keeps_state = self.accept("KEEP");
+        if keeps_state {
+            self.expect("STATE")?;
+        }
         self.expect("AS")?;
         let start = self.parser.peek_token_ref().span.start;
         let query = self.parser.parse_query()?;
-        let query_sql = self.source.slice(Span::new(start, self.end)).to_owned();
-        let view = CreateView { name, mode, columns, query, query_sql, comment };
-        Ok(statement(ViewCommand::Create(view, freshness)))
+        let text = self.source.slice(Span::new(start, self.end)).to_owned();
+        Ok((keeps_state || self.keeps_state, query, text))
     }
 
-    fn parse_freshness(&mut self) -> Result<Duration, SqlError> {
-        self.parser.expect_token(&Token::Eq)?;
+    /// Parses what follows the name in ALTER MATERIALIZED VIEW, if it changes the view's definition.
+    fn parse_view_change(&mut self, view: &TableName) -> Result<Option<PipelineCommand>, SqlError> {
+        let view = view.clone();
+        if self.next_is("AS") || self.next_is("KEEP") {
+            let (keeps_state, query, query_sql) = self.parse_view_query()?;
+            // Without OR REPLACE the view must exist, unless IF NOT EXISTS stands for IF EXISTS.
+            let mode = CreateMode { if_not_exists: view.if_exists, ..CreateMode::default() };
+            let (name, columns) = (view.name, Vec::new());
+            let create = CreateView { name, mode, columns, query, query_sql, comment: None };
+            let replacement = Replacement { create, freshness: None, original: None, keeps_state };
+            return Ok(Some(PipelineCommand::Replace(replacement)));
+        } else if self.accept("APPLY") {
+            return Ok(Some(PipelineCommand::Apply(view)));
+        } else if !self.accept("SET") {
+            return Ok(None);
+        }
+        let setting = if self.accept("FRESHNESS") {
+            ViewSetting::Freshness(self.parse_freshness()?)
+        } else if self.accept("PARALLELISM") {
+            let _ = self.parser.consume_token(&Token::Eq);
+            ViewSetting::Parallelism(self.parser.parse_literal_uint()?)
+        } else {
+            let expected = "FRESHNESS, PARALLELISM or SCHEMA";
+            return Ok(self.parser.expected(expected, self.parser.peek_token())?);
+        };
+        Ok(Some(PipelineCommand::Configure(view, setting)))
+    }
+
+    pub(super) fn parse_freshness(&mut self) -> Result<Duration, SqlError> {
+        let _ = self.parser.consume_token(&Token::Eq);
         let span = self.parser.peek_token_ref().span;
         let length = match self.parser.parse_expr()? {
             Expr::Interval(interval) => length_ms(&interval),
@@ -100,6 +173,9 @@ impl StatementParser<'_> {
         if let Some(statement) = self.parse_move(&view, Some("materialized view"))? {
             return Ok(statement);
         }
+        if let Some(command) = self.parse_view_change(&view)? {
+            return Ok(pipeline::statement(command));
+        }
         let alterations = [
             ("SUSPEND", ViewAlteration::Suspend),
             ("RESUME", ViewAlteration::Resume),
@@ -109,7 +185,7 @@ impl StatementParser<'_> {
             Some((_, ViewAlteration::Refresh)) => Ok(self.parse_force(view)),
             Some((_, alteration)) => Ok(statement(ViewCommand::Alter(view, alteration))),
             None => Ok(self.parser.expected(
-                "SUSPEND, RESUME, REFRESH, RENAME TO, SET SCHEMA or OWNER TO",
+                "AS, APPLY, SUSPEND, RESUME, REFRESH, RENAME TO, SET or OWNER TO",
                 self.parser.peek_token(),
             )?),
         }

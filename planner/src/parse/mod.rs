@@ -26,6 +26,7 @@ mod operators;
 mod paths;
 pub(crate) mod pattern;
 pub(crate) mod pin;
+mod pipeline;
 mod qualified;
 mod query;
 mod schema;
@@ -167,10 +168,12 @@ fn parse_tokens(
         tokens.extend(tokens::in_postgres(rest));
     }
     let hints = hint::parse(source, comments)?;
+    let keeps_state = materialized::take_keep_state(&mut tokens);
+    let end = if keeps_state { span_of(&tokens).end } else { span.end };
     let parse = |tokens| {
         let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
         let parser = parser.with_tokens_with_locations(tokens);
-        let mut parser = StatementParser { parser, source, end: span.end, is_postgres };
+        let mut parser = StatementParser { parser, source, end, is_postgres, keeps_state };
         let place = Span::new(span.end, span.end);
         let parsed = failures::remembered(|| parser.parse_statement())
             .and_then(|statement| parser.expect_end().map(|()| statement))
@@ -236,6 +239,8 @@ struct StatementParser<'a> {
     /// The end of the statement's last token.
     end: Location,
     is_postgres: bool,
+    /// Whether KEEP STATE has been removed from the end of the statement.
+    keeps_state: bool,
 }
 
 impl StatementParser<'_> {
@@ -270,7 +275,7 @@ impl StatementParser<'_> {
             "SHOW" if self.accept("TOKENS") => self.parse_show_tokens(),
             "SHOW" if self.accept("PARTITIONS") => self.parse_show_partitions(),
             "SHOW" if self.accept("INDEXES") || self.accept("INDEX") => self.parse_show_indexes(),
-            "SHOW" => self.parse_show(),
+            "SHOW" => self.parse_show_pipeline()?.map_or_else(|| self.parse_show(), Ok),
             "FLUSH" => Ok(Self::flush()),
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
@@ -281,6 +286,8 @@ impl StatementParser<'_> {
             "GRANT" | "REVOKE" => self.parse_grant(word == "GRANT"),
             "ALTER" if self.accept("USER") => self.parse_alter_user(),
             "ALTER" if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
+            "ALTER" if self.accept("SINK") => self.parse_alter_sink(),
+            "ALTER" if self.accept("SOURCE") => self.parse_alter_source(),
             "REFRESH" => self.parse_refresh(),
             "SUBSCRIBE" => self.parse_subscribe(),
             "STOP" => self.parse_stop_job(),

@@ -145,6 +145,9 @@ impl StatementParser<'_> {
             Statement::Table(command) if matches!(*command, TableCommand::Write(_)) => {
                 Ok(explained(Box::new(Statement::Table(command))))
             }
+            statement if !analyzes && statement.replacement().is_some() => {
+                Ok(explained(Box::new(statement)))
+            }
             _ => Err(SqlError::at(
                 SqlErrorCode::Unsupported,
                 token.span,

@@ -12,7 +12,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{MaterializedView, Relation, RelationKind};
+use crate::catalog::{MaterializedView, Relation, RelationKind, TableDefinition};
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
@@ -23,8 +23,7 @@ use crate::statement::{CreateView, Drop, ObjectKind, TableName, ViewAlteration, 
 use crate::{parse, show};
 
 pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
-    let (name, id) = (view.table.name.clone(), view.record.id.clone());
-    ViewStep { name, id, action, is_forced: false, is_implied: false }
+    ViewStep::new(view.table.name.clone(), view.record.id.clone(), action)
 }
 
 impl ScriptPlanner<'_> {
@@ -52,6 +51,7 @@ impl ScriptPlanner<'_> {
                 Ok(())
             }
             ViewCommand::Subscribe(name) => self.subscribe(name),
+            ViewCommand::Pipeline(command) => self.pipeline_command(command),
             ViewCommand::Index(command) => self.index_command(command),
             ViewCommand::Flush => {
                 self.push(Step::Flush);
@@ -61,13 +61,28 @@ impl ScriptPlanner<'_> {
     }
 
     /// Finds a view. `is_own` refuses one that a script has only inherited.
-    fn materialized(&self, name: &Ident, is_own: bool) -> Result<MaterializedView, SqlErrors> {
+    pub(super) fn materialized(
+        &self,
+        name: &Ident,
+        is_own: bool,
+    ) -> Result<MaterializedView, SqlErrors> {
+        self.view_of_kind(name, "materialized view", is_own)
+    }
+
+    /// Like [`materialized`](Self::materialized), for a view or a sink.
+    pub(super) fn view_of_kind(
+        &self,
+        name: &Ident,
+        kind: &str,
+        is_own: bool,
+    ) -> Result<MaterializedView, SqlErrors> {
         let refused = |why: &str| {
             let message = format!("'{}' {why}", name.value);
             SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)
         };
-        let RelationKind::MaterializedView(view) = self.relation(name)?.kind() else {
-            return Err(refused("is not a materialized view").into());
+        let view = match self.relation(name)?.kind() {
+            RelationKind::MaterializedView(view) if view.table.kind_of_view() == kind => view,
+            _ => return Err(refused(&format!("is not a {kind}")).into()),
         };
         if is_own && !define::is_own(&self.session, &name.value) {
             let help = "a script changes only its own definitions: use `rainstorm sql`";
@@ -76,12 +91,12 @@ impl ScriptPlanner<'_> {
         Ok(*view)
     }
 
-    fn push_view_step(&mut self, view: &MaterializedView, action: ViewAction) {
+    pub(super) fn push_view_step(&mut self, view: &MaterializedView, action: ViewAction) {
         self.push(Step::View(view_step(view, action)));
     }
 
     /// Adds the step that waits for a build, and lets the later statements read that build.
-    fn build(&mut self, view: &MaterializedView, build: u64, is_forced: bool) {
+    pub(super) fn build(&mut self, view: &MaterializedView, build: u64, is_forced: bool) {
         self.push(Step::View(ViewStep { is_forced, ..view_step(view, ViewAction::Build(build)) }));
         self.assume_served(view, build);
     }
@@ -103,7 +118,7 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    fn create_view(
+    pub(super) fn create_view(
         &mut self,
         create: &CreateView,
         freshness: Option<Duration>,
@@ -116,23 +131,39 @@ impl ScriptPlanner<'_> {
             return Ok(());
         }
         let view = self.definer(true).define_materialized(&self.session, create, freshness)?;
-        let table = &view.table;
-        let job = self.job_of(&self.session, &view).map_err(|mut errors| {
+        let job = self.checked_job(&view, create.name.span)?;
+        self.build(&view, 1, false);
+        self.confirm_created(&view);
+        self.warn_of_job(&view.table, job);
+        Ok(())
+    }
+
+    /// Plans the job of a new view, whose name is at `span`.
+    pub(super) fn checked_job(
+        &self,
+        view: &MaterializedView,
+        span: Span,
+    ) -> Result<JobPlan, SqlErrors> {
+        self.job_of(&self.session, view).map_err(|mut errors| {
             // The positions refer to the text of the job.
             for error in &mut errors.0 {
                 let help = error.help.take();
-                *error =
-                    SqlError { help, ..SqlError::at(error.code, create.name.span, &error.message) };
+                *error = SqlError { help, ..SqlError::at(error.code, span, &error.message) };
             }
             errors
-        })?;
-        self.build(&view, 1, false);
-        let message = format!("{kind} {} created", table.name);
-        self.push(Step::Created(CreatedTable {
-            table: Arc::clone(table),
-            replaced: None,
-            message,
-        }));
+        })
+    }
+
+    /// Adds the step after which a new view stays, even if the script fails.
+    pub(super) fn confirm_created(&mut self, view: &MaterializedView) {
+        let table = Arc::clone(&view.table);
+        let message = format!("{} {} created", table.kind_of_view(), table.name);
+        self.push(Step::Created(CreatedTable { table, replaced: None, message }));
+    }
+
+    /// Warns of what a user may not expect of a new view's job.
+    pub(super) fn warn_of_job(&mut self, table: &TableDefinition, job: JobPlan) {
+        let kind = table.kind_of_view();
         let mut sources = job.graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let follows_table = sources.any(|source| {
             ManagedScan::ticked_relation(&source.options).is_some_and(|it| !it.is_log)
@@ -155,7 +186,6 @@ impl ScriptPlanner<'_> {
         for message in complete.into_iter().chain(ttl).chain(job.warnings) {
             self.push(Step::Warning { message });
         }
-        Ok(())
     }
 
     /// Plans the job of a view, as the master will.
@@ -217,10 +247,7 @@ impl ScriptPlanner<'_> {
         let object = Dependency::Relation(&table.name);
         let dependents = self.definer(true).dependents(&self.session, object);
         if let Some(dependent) = dependents.first().filter(|_| !cascades) {
-            let (view, dependent) = (&table.name, dependent.name());
-            let message = format!("cannot drop '{view}': view '{dependent}' depends on it");
-            let error = SqlError::at(SqlErrorCode::HasDependents, name.span, message);
-            return Err(error.with_help("drop that view first, or add CASCADE").into());
+            return Err(has_dependent(&table.name, dependent, name.span).into());
         }
         self.drop_cascading(&Relation::Table(table));
         Ok(())
@@ -253,7 +280,10 @@ impl ScriptPlanner<'_> {
             ObjectKind::Function => {
                 before.catalog.function(name).map(|it| Dependency::Function(&it.name))
             }
-            _ if before.table(name).is_some_and(|table| table.is_materialized_view()) => {
+            _ if before
+                .table(name)
+                .is_some_and(|it| it.is_materialized_view() || it.generation().is_some()) =>
+            {
                 return Ok(define::check_views_intact(&before.catalog, &self.session.catalog)?);
             }
             _ => before.catalog.relation(name).map(|it| Dependency::Relation(it.name())),
@@ -293,4 +323,12 @@ impl ScriptPlanner<'_> {
         })));
         Ok(())
     }
+}
+
+/// Returns the error of a DROP without CASCADE.
+pub(super) fn has_dependent(name: &str, dependent: &Relation, span: Span) -> SqlError {
+    let kind = if dependent.kind().name() == "sink" { "sink" } else { "view" };
+    let message = format!("cannot drop '{name}': {kind} '{}' depends on it", dependent.name());
+    let error = SqlError::at(SqlErrorCode::HasDependents, span, message);
+    error.with_help(format!("drop that {kind} first, or add CASCADE"))
 }

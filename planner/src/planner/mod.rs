@@ -7,12 +7,16 @@ mod directories;
 mod explain;
 mod grants;
 mod indexes;
+mod inputs;
 mod jobs;
 mod listings;
 mod materialized;
 mod mutable;
 mod parameters;
+mod replace;
 mod schemas;
+mod sinks;
+mod sources;
 mod tables;
 mod transactions;
 mod writes;
@@ -216,6 +220,8 @@ struct ScriptPlanner<'a> {
     needs_jobs: bool,
     /// The stored definitions of the views that the script builds, by their ids.
     unbuilt: BTreeMap<String, Arc<TableDefinition>>,
+    /// The views that the script replaces, as they are stored, by the ids of their last drafts.
+    replaced: BTreeMap<String, Arc<TableDefinition>>,
 }
 
 impl<'a> ScriptPlanner<'a> {
@@ -231,6 +237,7 @@ impl<'a> ScriptPlanner<'a> {
             is_named: false,
             needs_jobs: false,
             unbuilt: BTreeMap::new(),
+            replaced: BTreeMap::new(),
             session,
             steps: Vec::new(),
             pending: Vec::new(),
@@ -240,6 +247,7 @@ impl<'a> ScriptPlanner<'a> {
 
     fn finish(mut self) -> Result<(Session, Vec<TimedStep>), SqlErrors> {
         self.flush()?;
+        self.forget_replacements()?;
         self.forget_builds();
         Ok((self.session, self.steps))
     }
@@ -258,7 +266,10 @@ impl<'a> ScriptPlanner<'a> {
         let checks_itself = match &parsed.statement {
             Statement::Query(_) | Statement::Materialized(_) | Statement::Catalog(_) => true,
             Statement::Table(command) => {
-                matches!(**command, TableCommand::Purge { .. } | TableCommand::Write(_))
+                matches!(
+                    **command,
+                    TableCommand::Purge { .. } | TableCommand::Write(_) | TableCommand::Alter(..)
+                )
             }
             _ => false,
         };
@@ -316,7 +327,10 @@ impl<'a> ScriptPlanner<'a> {
                 self.push(Step::Done { message: format!("using {DEFAULT_DATABASE}") });
                 Ok(())
             }
-            Statement::Explain(statement) => self.explain(statement),
+            Statement::Explain(statement) => match statement.replacement() {
+                Some(replacement) => self.replace(replacement, true),
+                None => self.explain(statement),
+            },
             Statement::Analyze(statement) => self.analyze(statement, parsed.span),
             Statement::AnalyzeJob(name) => {
                 self.flush()?;

@@ -96,6 +96,9 @@ impl ScriptPlanner<'_> {
             let message = "it follows the files of a table with metadata columns";
             return Err(SqlError::at(SqlErrorCode::Unsupported, Span::empty(), message).into());
         }
+        if view.table.is_sink() {
+            return self.job_of(rebuilt, view).map(|_| None);
+        }
         let layout = self.definer(true).layout_of(rebuilt, view)?;
         let unbuilt = self.unbuilt.get(&view.record.id).and_then(MaterializedView::of);
         let Materialization { build, served, .. } = unbuilt.as_ref().unwrap_or(view).record;
@@ -158,16 +161,22 @@ fn mark_mutable(catalog: &mut Catalog, table: &TableDefinition) -> Vec<String> {
 
 /// Returns the materialized views that depend on these tables, each after its inputs.
 fn readers(catalog: &Catalog, tables: &[String]) -> Vec<MaterializedView> {
-    let (mut names, mut views) = (tables.to_vec(), BTreeMap::new());
-    while let Some(name) = names.pop() {
+    let mut next: Vec<_> = tables.iter().map(|name| (name.clone(), 0)).collect();
+    let mut views = BTreeMap::<String, (usize, MaterializedView)>::new();
+    while let Some((name, depth)) = next.pop() {
         for view in catalog.views_using(Namespace::Relation, &name) {
-            // A view is created after the views that it reads, and so has a greater id.
             let name = view.table.name.clone();
-            let id = catalog.id(Namespace::Relation, &name);
-            names.extend(views.insert(id, view).is_none().then_some(name));
+            // Such a sink follows any change of its input.
+            let is_ready = view.table.sink_target().is_some_and(|target| target.takes_changes);
+            if !is_ready && views.get(&name).is_none_or(|(known, _)| *known <= depth) {
+                views.insert(name.clone(), (depth + 1, view));
+                next.push((name, depth + 1));
+            }
         }
     }
-    views.into_values().collect()
+    let mut views: Vec<_> = views.into_values().collect();
+    views.sort_by_key(|(depth, view)| (*depth, catalog.id(Namespace::Relation, &view.table.name)));
+    views.into_iter().map(|(_, view)| view).collect()
 }
 
 fn needs_insertions(
@@ -177,9 +186,8 @@ fn needs_insertions(
     span: Span,
 ) -> SqlError {
     let message = format!(
-        "cannot update or delete rows of '{}': materialized view '{}' needs append-only input \
-         ({cause})",
-        table.name, view.table.name
+        "cannot update or delete rows of '{}': {view} needs append-only input ({cause})",
+        table.name
     );
     SqlError::at(SqlErrorCode::InvalidStatement, span, message).with_help("drop that view first")
 }

@@ -108,7 +108,7 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    fn create_schema(
+    pub(super) fn create_schema(
         &mut self,
         name: &Ident,
         if_not_exists: bool,

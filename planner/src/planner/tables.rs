@@ -65,6 +65,9 @@ impl ScriptPlanner<'_> {
     /// Finds the table that a statement changes.
     fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
         let kind = match self.relation(name)?.kind() {
+            RelationKind::Table(table) if table.generation().is_some() => {
+                "read-only table of a source"
+            }
             RelationKind::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
             RelationKind::Table(_) => "system table",
             other => other.name(),
@@ -77,7 +80,17 @@ impl ScriptPlanner<'_> {
     fn alter(&mut self, name: &TableName, alteration: &Alteration) -> Result<(), SqlErrors> {
         let table = self.changed_table(&name.name)?;
         let (definer, span) = (self.definer(true), name.name.span);
+        let before = self.session.catalog.clone();
         let altered = definer.alter_table(&mut self.session, &table, alteration, span)?;
+        if before.exact_table(&table.name) == Some(&table)
+            && views_can_follow(alteration, &table, &altered)
+        {
+            let altered = TableDefinition::clone(&altered);
+            self.session.catalog =
+                self.with_input(&before, altered).map_err(|it| it.or_at(span))?;
+        } else {
+            define::check_views_intact(&before, &self.session.catalog)?;
+        }
         self.push(Step::Done { message: format!("table {} altered", table.name) });
         let known = define::warnings_of(&table);
         for message in define::warnings_of(&altered).into_iter().filter(|it| !known.contains(it)) {
@@ -189,5 +202,28 @@ impl ScriptPlanner<'_> {
         self.push(Step::Copy(Box::new(spec)));
         self.push(rows);
         Ok(())
+    }
+}
+
+/// Returns whether an alteration changes only columns, or the way to the table's system.
+fn views_can_follow(
+    alteration: &Alteration,
+    before: &TableDefinition,
+    after: &TableDefinition,
+) -> bool {
+    let of_rows = |table: &TableDefinition| {
+        let (mut options, connector) = (table.plain_options(), table.implementation());
+        options.retain(|key, _| {
+            !connector.is_some_and(|it| it.is_for_writers(key) || it.is_for_connection(key))
+        });
+        options
+    };
+    match alteration {
+        Alteration::Add(_, None) | Alteration::DropColumns(_) => true,
+        Alteration::Set(_) | Alteration::Reset(_) => {
+            of_rows(before) == of_rows(after)
+                && !before.connection_options().eq(after.connection_options())
+        }
+        _ => false,
     }
 }

@@ -10,8 +10,8 @@ use crate::query;
 use crate::script::Step;
 use crate::settings::TimelineUse;
 use crate::statement::{
-    CatalogCommand, IndexCommand, MaintenanceClause, SecretCommand, Statement, TableCommand,
-    ViewCommand,
+    CatalogCommand, IndexCommand, MaintenanceClause, PipelineCommand, SecretCommand, SourceCommand,
+    Statement, TableCommand, ViewCommand,
 };
 use crate::transaction::{Modes, TransactionCommand, TransactionStep};
 use crate::user::UserCommand;
@@ -40,7 +40,14 @@ impl<'a> Effect<'a> {
                 | TableCommand::Copy { .. } => Self::None,
                 _ => Self::Definitions,
             },
-            Statement::Materialized(command) => match **command {
+            Statement::Materialized(command) => match &**command {
+                ViewCommand::Pipeline(command) => match **command {
+                    PipelineCommand::Diff(_)
+                    | PipelineCommand::ShowSinks
+                    | PipelineCommand::ShowSources
+                    | PipelineCommand::Source(_, SourceCommand::ShowCreate) => Self::None,
+                    _ => Self::Definitions,
+                },
                 ViewCommand::Show
                 | ViewCommand::Subscribe(_)
                 | ViewCommand::Flush

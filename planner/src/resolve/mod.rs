@@ -234,8 +234,11 @@ impl<'a> Resolver<'a> {
         };
         insert.table.value = relation.name().to_owned();
         let table = session.table(&insert.table.value);
-        let Some(table) = table.filter(|table| !table.is_materialized_view()) else {
-            let message = format!("'{}' is a view and cannot be written", insert.table.value);
+        let is_mirrored = table.is_some_and(|table| table.generation().is_some());
+        let Some(table) = table.filter(|table| !table.is_materialized_view() && !is_mirrored)
+        else {
+            let what = if is_mirrored { "belongs to a source" } else { "is a view" };
+            let message = format!("'{}' {what} and cannot be written", insert.table.value);
             let span = insert.table.span;
             self.errors.push(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
             return;

@@ -74,6 +74,10 @@ impl Columns {
             column.kind = Kind::of_column(&declared.declared, &declared.data_type);
             column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name);
         }
+        if table.hides_columns() {
+            let visible = table.visible_columns().into_iter();
+            columns.list = visible.filter_map(|it| columns.exact(&it.name).cloned()).collect();
+        }
         columns
     }
 

@@ -110,8 +110,10 @@ impl Session {
 
     /// Returns the sorted, distinct names of all tables and views.
     pub fn relation_names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> =
-            self.layers().flat_map(Catalog::relations).map(Relation::name).collect();
+        let is_listed =
+            |it: &&Relation| !matches!(it, Relation::Table(table) if table.is_unlisted());
+        let relations = self.layers().flat_map(Catalog::relations).filter(is_listed);
+        let mut names: Vec<&str> = relations.map(Relation::name).collect();
         names.sort_unstable();
         names.dedup();
         names.retain(|name| is_visible(Namespace::Relation, name));

@@ -10,7 +10,26 @@ use super::timeline::READ_KEYS;
 use super::{InvalidSetting, Settings, TimelineUse};
 use crate::transaction::SETTING_PREFIX;
 
+/// The longest time between two checkpoints, which bounds how long CREATE waits for the first.
+const CHECKPOINT_INTERVAL_MAX_MS: u64 = 10_000;
+
 impl Settings {
+    /// Sets the number of tasks per operator.
+    pub(crate) fn choose_parallelism(&mut self, tasks: u64) -> Result<(), InvalidSetting> {
+        self.is_parallelism_implied = false;
+        self.set(PARALLELISM, &tasks.to_string()).map(drop)
+    }
+
+    /// Takes the parallelism from the recorded settings of a view, unless one has been set.
+    pub(crate) fn keep_parallelism(
+        &mut self,
+        recorded: &BTreeMap<String, String>,
+    ) -> Result<(), InvalidSetting> {
+        let is_free = self.is_parallelism_implied || self.parallelism().is_none();
+        let tasks = recorded.get(PARALLELISM).and_then(|it| it.parse().ok()).filter(|_| is_free);
+        tasks.map_or(Ok(()), |tasks| self.choose_parallelism(tasks))
+    }
+
     /// Declares that the session plans the job of a materialized view.
     #[doc(hidden)]
     pub fn mark_as_view(&mut self) {
@@ -37,9 +56,10 @@ impl Settings {
 
     /// Returns the settings of a view that this session creates. With them, the view always has the
     /// rows that its query would return.
-    pub(crate) fn for_view(&self, checkpoint_interval_ms: u64) -> BTreeMap<String, String> {
-        let (storage, interval) =
-            (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
+    pub(crate) fn for_view(&self, freshness_ms: u64) -> BTreeMap<String, String> {
+        // The rest of the freshness is for taking the checkpoint and publishing it.
+        let interval_ms = (freshness_ms.saturating_mul(3) / 4).min(CHECKPOINT_INTERVAL_MAX_MS);
+        let (storage, interval) = (self.checkpoint_storage(), format!("{interval_ms} ms"));
         let follows_slots = self.is_parallelism_implied && self.timeline != TimelineUse::None;
         let is_kept = |key: &str| {
             !([NAME, RUNTIME_MODE, SEARCH_PATH, STATEMENT_TIMEOUT].contains(&key)

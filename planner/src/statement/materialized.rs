@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlparser::ast::Ident;
 
-use super::{CreateView, Drop, TableName};
+use super::{CreateView, Drop, PipelineCommand, TableName};
 
 /// A statement about materialized views.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,6 +33,9 @@ pub enum ViewCommand {
     /// FLUSH.
     #[doc(hidden)]
     Flush,
+    /// A statement that changes a running view, a sink or a shared source.
+    #[doc(hidden)]
+    Pipeline(Box<PipelineCommand>),
 }
 
 /// A statement about indexes.

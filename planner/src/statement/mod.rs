@@ -3,6 +3,7 @@
 mod catalog;
 mod like;
 mod materialized;
+mod pipeline;
 mod privilege;
 mod schemas;
 mod write;
@@ -18,6 +19,9 @@ pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
 pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
+pub(crate) use self::pipeline::{
+    CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, ViewSetting,
+};
 #[doc(hidden)]
 pub use self::privilege::Privilege;
 pub(crate) use self::schemas::{
@@ -181,6 +185,8 @@ pub enum Alteration {
     Reset(Vec<Ident>),
     /// RENAME TO. The parser no longer produces it.
     Rename(Ident),
+    /// DROP COLUMN.
+    DropColumns(Vec<Ident>),
 }
 
 /// An operation on the stored data of a table.

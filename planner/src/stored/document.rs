@@ -33,7 +33,7 @@ use super::pages::Page;
 use super::{HEADER, invalid, load};
 use crate::catalog::{
     Access, Catalog, DefaultGrants, Grants, MaterializedView, Namespace, Relation, RelationKind,
-    Unreadable,
+    Unreadable, has_pipeline_attribute,
 };
 use crate::error::SqlErrors;
 use crate::parse::parse_script;
@@ -43,7 +43,8 @@ use crate::statement::ObjectKind;
 pub(super) const FIRST_VERSION: u32 = 3;
 const VERSION_WITH_VIEWS: u32 = 4;
 pub(super) const VERSION_WITH_TIMELINE: u32 = 5;
-pub(super) const VERSION: u32 = 6;
+const VERSION_WITH_SCHEMAS: u32 = 6;
+pub(super) const VERSION: u32 = 7;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
 
@@ -119,8 +120,8 @@ impl Document {
 #[derive(Debug, Clone)]
 pub(super) struct Encoded {
     pub(super) id: u64,
-    /// Whether only version 6 can have it.
-    pub(super) has_grants: bool,
+    /// Whether version 5 cannot have it.
+    pub(super) needs_last_version: bool,
     text: Arc<str>,
 }
 
@@ -183,14 +184,11 @@ impl Catalog {
     /// [`Planner::catalog`]: crate::Planner::catalog
     #[must_use]
     pub fn to_document(&self) -> String {
-        let tables = || {
-            self.relations().filter_map(|relation| match relation {
-                Relation::Table(table) => Some(table),
-                Relation::View(_) => None,
-            })
-        };
-        let version = if self.has_schemas_or_grants() {
+        let tables = || self.tables();
+        let version = if tables().any(|table| table.is_in_changed_pipeline()) {
             VERSION
+        } else if self.has_schemas_or_grants() {
+            VERSION_WITH_SCHEMAS
         } else if tables().any(|table| table.feature_after_0_2().is_some()) {
             VERSION_WITH_TIMELINE
         } else if tables().any(|table| table.is_materialized_view()) {
@@ -300,7 +298,9 @@ impl Object {
         let json = serde_json::to_string_pretty(self).expect("the keys of its maps are strings");
         Encoded {
             id: self.id,
-            has_grants: !self.grants.is_empty() || matches!(self.kind, Kind::Schema | Kind::Role),
+            needs_last_version: !self.grants.is_empty()
+                || matches!(self.kind, Kind::Schema | Kind::Role)
+                || has_pipeline_attribute(&self.definition),
             text: format!("\n{json}").replace('\n', "\n    ").into(),
         }
     }

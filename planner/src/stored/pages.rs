@@ -112,7 +112,7 @@ impl StoredCatalog {
         let objects = next.changed.iter().filter_map(|id| next.objects.get(id));
         let is_plain = head.pages.is_empty()
             && head.default_grants.is_empty()
-            && objects.clone().all(|object| !object.has_grants);
+            && objects.clone().all(|object| !object.needs_last_version);
         files.head = head.to_text(if is_plain { VERSION_WITH_TIMELINE } else { VERSION }, objects);
         (next, files)
     }

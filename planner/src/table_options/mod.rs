@@ -130,7 +130,7 @@ fn check_not_internal(options: &[TableOption]) -> Result<(), SqlErrors> {
 }
 
 /// Rejects a definition that was copied from output in which its password was masked.
-fn check_unmasked(options: &[TableOption]) -> Result<(), SqlErrors> {
+pub(crate) fn check_unmasked(options: &[TableOption]) -> Result<(), SqlErrors> {
     let is_masked = |it: &&TableOption| it.value == MASK && is_secret_key(&it.key);
     let Some(option) = options.iter().find(is_masked) else { return Ok(()) };
     let message = format!("the value of option '{}' is masked", option.key);

@@ -6,7 +6,8 @@ use sqlparser::ast::Ident;
 use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
 use crate::statement::{
     CatalogCommand, CreateTable, CreateView, Drop, Granted, IndexCommand, Insert, Object,
-    ObjectKind, Statement, TableCommand, Verb, ViewCommand, Write,
+    ObjectKind, PipelineCommand, Replacement, Statement, TableCommand, TableName, Verb,
+    ViewCommand, Write,
 };
 
 /// Visits the names in a statement, as [`each_table`] does in a query.
@@ -104,6 +105,7 @@ fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
             visit(&mut view.name, Place::Existing);
         }
         ViewCommand::DropWithDependents(drop) => of_drop(drop, visit),
+        ViewCommand::Pipeline(command) => of_pipeline_command(command, visit),
         ViewCommand::Subscribe(name)
         | ViewCommand::Index(
             IndexCommand::Create { relation: name, .. } | IndexCommand::Show(Some(name)),
@@ -111,6 +113,35 @@ fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
         ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(None))
         | ViewCommand::Show
         | ViewCommand::Flush => {}
+    }
+}
+
+fn of_pipeline_command(command: &mut PipelineCommand, visit: Visit<'_>) {
+    match command {
+        PipelineCommand::Replace(Replacement { create, original: None, .. })
+            if !create.mode.or_replace =>
+        {
+            visit(&mut create.name, Place::Existing);
+            each_table(&mut *create.query, visit);
+        }
+        PipelineCommand::Replace(Replacement { create, original, .. }) => {
+            of_view(create, visit);
+            if let Some(name) = original {
+                visit(name, Place::Existing);
+            }
+        }
+        PipelineCommand::CreateSink(create) => {
+            visit(&mut create.name, Place::New { is_temporary: false });
+            visit(&mut create.from, Place::Existing);
+        }
+        PipelineCommand::Apply(TableName { name, .. })
+        | PipelineCommand::Configure(TableName { name, .. }, _)
+        | PipelineCommand::SuspendSink(TableName { name, .. }, _)
+        | PipelineCommand::DropSink(TableName { name, .. })
+        | PipelineCommand::Diff(name) => visit(name, Place::Existing),
+        // The tables of a source are named within it.
+        PipelineCommand::Source(..) | PipelineCommand::ShowSinks | PipelineCommand::ShowSources => {
+        }
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) fn is_writable(table: &TableDefinition) -> bool {
 }
 
 fn storage_of(table: &TableDefinition) -> Option<Arc<Definition>> {
-    let is_table = !table.is_materialized_view();
+    let is_table = !table.is_materialized_view() && table.generation().is_none();
     is_table.then(|| table.managed())?.filter(|storage| !storage.is_log)
 }
 
@@ -72,6 +72,9 @@ pub(crate) fn written_table(
     let what = match relation.kind() {
         RelationKind::Table(table) if is_writable(table) => return Ok(Arc::clone(table)),
         RelationKind::Table(table) if table.is_system() => "a system table".to_owned(),
+        RelationKind::Table(table) if table.generation().is_some() => {
+            "a read-only table of a source".to_owned()
+        }
         RelationKind::Table(table) => format!("a table with connector '{}'", table.connector),
         other => format!("a {}", other.name()),
     };

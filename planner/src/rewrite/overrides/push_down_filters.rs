@@ -18,6 +18,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, 
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
+use crate::infer::{FILTERS_ABOVE_STATE, choose};
 use crate::inspect::Lineage;
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::rewrite::Inlined;
@@ -41,7 +42,7 @@ impl OptimizerRule for PushDownFilters {
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         let plan = merged(plan);
-        if is_about_no_column_of_groups(&plan) {
+        if is_about_no_column_of_groups(&plan) || stays_above_state(&plan) {
             return Ok(Transformed::no(plan));
         }
         let (plan, costly) = without_costly_conditions(plan);
@@ -204,4 +205,17 @@ fn is_about_no_column_of_groups(plan: &LogicalPlan) -> bool {
         && split_conjunction(&filter.predicate)
             .into_iter()
             .any(|condition| condition.column_refs().is_empty())
+}
+
+/// Returns whether a filter has been chosen to stay above an aggregation or a join, so that a view can
+/// keep the state of its earlier query.
+fn stays_above_state(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    let [subject, groups, all] = FILTERS_ABOVE_STATE;
+    let choice = || choose(subject, &|| None);
+    match *filter.input {
+        LogicalPlan::Aggregate(_) => choice().is_some_and(|it| it == groups || it == all),
+        LogicalPlan::Join(_) => choice().is_some_and(|it| it == all),
+        _ => false,
+    }
 }

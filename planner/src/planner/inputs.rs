@@ -1,0 +1,219 @@
+//! Changes the definition of a table or a view while materialized views read it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::physical_expr::utils::collect_columns;
+use rainstorm_core::graph::{JobGraph, Node};
+use sqlparser::tokenizer::Span;
+
+use super::{Planner, ScriptPlanner};
+use crate::catalog::{
+    Catalog, MaterializedView, Namespace, ROW_ID, Relation, TableDefinition, ViewDefinition,
+};
+use crate::define::Dependency;
+use crate::error::{SqlError, SqlErrorCode};
+use crate::session::{QueryContext, Session};
+use crate::settings::TimelineUse;
+use crate::statement::Statement;
+use crate::types::identifier_sql;
+use crate::{parse, privileges, query};
+
+fn session_of(catalog: &Catalog) -> Session {
+    let mut session = Session { catalog: catalog.clone(), ..Session::default() };
+    session.settings.use_timeline(TimelineUse::Reads);
+    session
+}
+
+impl Planner {
+    /// Returns the catalog with another definition of a view or of a table of a source. Its dependents
+    /// keep their columns.
+    ///
+    /// # Errors
+    /// If a dependent relies on something that the new definition lacks.
+    #[doc(hidden)]
+    pub fn redefine(&self, catalog: &Catalog, table: TableDefinition) -> Result<Catalog, SqlError> {
+        ScriptPlanner::new(self, Session::default(), "/").with_version(catalog, table)
+    }
+
+    /// Returns the columns of a table that its materialized views read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn columns_in_use(&self, catalog: &Catalog, table: &TableDefinition) -> BTreeSet<String> {
+        let (planner, session) =
+            (ScriptPlanner::new(self, Session::default(), "/"), session_of(catalog));
+        let views = catalog.views_using(Namespace::Relation, &table.name);
+        let jobs = views.iter().filter_map(|view| planner.job_of(&session, view).ok());
+        jobs.flat_map(|job| columns_read(&job.graph, table)).collect()
+    }
+}
+
+impl ScriptPlanner<'_> {
+    /// Like [`with_input`](Self::with_input), and plain views keep their columns too.
+    pub(super) fn with_version(
+        &self,
+        catalog: &Catalog,
+        table: TableDefinition,
+    ) -> Result<Catalog, SqlError> {
+        let _others = privileges::unrestricted();
+        let (before, name) = (session_of(catalog), table.name.clone());
+        let mut after = session_of(&self.with_input(catalog, table)?);
+        let columns = |session: &Session, view: &ViewDefinition| {
+            let schema = query::view_schema(
+                QueryContext { session, ..self.context() },
+                view,
+                Span::empty(),
+            )?;
+            Ok::<Vec<_>, _>(schema.fields().iter().map(|field| field.name().clone()).collect())
+        };
+        let mut dependents = self.definer(true).dependents(&before, Dependency::Relation(&name));
+        dependents.sort_by_key(|view| catalog.id(Namespace::Relation, view.name()));
+        for dependent in dependents {
+            let Relation::View(view) = dependent else { continue };
+            let Ok(wanted) = columns(&before, &view) else { continue };
+            if columns(&after, &view).is_ok_and(|now| now == wanted) {
+                continue;
+            }
+            let bare = ViewDefinition { columns: Vec::new(), ..(*view).clone() };
+            let kept = columns(&before, &bare).ok().and_then(|own| with_columns(&view, &own));
+            let errors: crate::error::SqlErrors =
+                match kept.map(|kept| (columns(&after, &kept), kept)) {
+                    Some((Ok(_), kept)) => {
+                        after.catalog.put_relation(Relation::View(Arc::new(kept)));
+                        continue;
+                    }
+                    Some((Err(errors), _)) => errors,
+                    None => continue,
+                };
+            let cause = errors.0.first().map_or("", |error| &error.message);
+            return Err(refusal(&name, &format!("view '{}' would break: {cause}", view.name)));
+        }
+        Ok(after.catalog)
+    }
+
+    /// Returns the catalog with another definition of a table or a view, if each of its materialized
+    /// views can continue with it.
+    pub(super) fn with_input(
+        &self,
+        catalog: &Catalog,
+        mut table: TableDefinition,
+    ) -> Result<Catalog, SqlError> {
+        let _others = privileges::unrestricted();
+        let (before, mut after) = (session_of(catalog), session_of(catalog));
+        let Some(old) = catalog.exact_table(&table.name) else { return Ok(after.catalog) };
+        let put = |session: &mut Session, table: &TableDefinition| {
+            session.catalog.put_relation(Relation::Table(Arc::new(table.clone())));
+        };
+        put(&mut after, &table);
+        let views = catalog.views_using(Namespace::Relation, &table.name).into_iter();
+        let mut views: Vec<_> =
+            views.map(|view| (self.job_of(&before, &view).ok(), view)).collect();
+        // A later statement of the script may have created a view of the new definition.
+        views.retain(|(job, view)| job.is_some() || self.job_of(&after, view).is_err());
+        table.pin_columns(old, views.iter().map(|(_, view)| view.record.id.clone()).collect());
+        put(&mut after, &table);
+        for (job, view) in &views {
+            let Some(job) = job else { continue };
+            if let Some(problem) = self.problem_of(view, &job.graph, [old, &table], &after) {
+                return Err(refusal(&table.name, &format!("{view} {problem}")));
+            }
+        }
+        Ok(after.catalog)
+    }
+
+    /// Says why a view with this graph cannot continue over a new definition of its input, if it cannot.
+    fn problem_of(
+        &self,
+        view: &MaterializedView,
+        graph: &JobGraph,
+        [old, new]: [&TableDefinition; 2],
+        after: &Session,
+    ) -> Option<String> {
+        let (stored_old, stored_new) = (old.stored(), new.stored());
+        for name in columns_read(graph, &stored_old) {
+            let type_in = |table: &TableDefinition| {
+                Some(table.columns.iter().find(|column| column.name == name)?.data_type.clone())
+            };
+            match type_in(&stored_new) {
+                None if name == ROW_ID => return Some("relies on its key".to_owned()),
+                None => return Some(format!("reads its column '{name}'")),
+                found if found != type_in(&stored_old) => {
+                    return Some(format!("relies on the type of its column '{name}'"));
+                }
+                Some(_) => {}
+            }
+        }
+        let job = match self.job_of(after, view) {
+            Ok(job) => job,
+            Err(errors) => return Some(format!("would break: {}", errors.0.first()?.message)),
+        };
+        let takes_changes = view.table.sink_target().is_some_and(|target| target.takes_changes);
+        if new.is_mutable() && !old.is_mutable() && !takes_changes {
+            return Some("relies on it being append-only".to_owned());
+        }
+        let keeps_key = old.primary_key.is_empty()
+            || !new.primary_key.is_empty()
+                && new.primary_key.iter().all(|it| old.primary_key.contains(it));
+        let ids = |graph: &JobGraph| {
+            graph
+                .dataflow()
+                .iter()
+                .filter(|it| it.is_checkpointed())
+                .map(Node::id)
+                .collect::<Vec<_>>()
+        };
+        if ids(graph) == ids(&job.graph) || keeps_key && old.managed().is_some() {
+            return None;
+        }
+        Some(if keeps_key {
+            "would lose its state".to_owned()
+        } else {
+            format!("relies on its key ({})", old.primary_key.join(", "))
+        })
+    }
+}
+
+fn refusal(name: &str, cause: &str) -> SqlError {
+    let error = SqlError::at(
+        SqlErrorCode::HasDependents,
+        Span::empty(),
+        format!("cannot change '{name}': {cause}"),
+    );
+    error.with_help("replace or drop that dependent first")
+}
+
+/// Returns the stored columns of a table that a job reads. A source of several tables may read all.
+fn columns_read(graph: &JobGraph, table: &TableDefinition) -> BTreeSet<String> {
+    let mut read = BTreeSet::new();
+    for source in graph.stages.iter().filter_map(|stage| stage.source.as_ref()) {
+        let is_shared =
+            table.implementation().and_then(|it| it.shared_log(&table.options)).is_some();
+        if source.query.is_some() || is_shared && source.connector == table.connector {
+            read.extend(table.visible_columns().into_iter().map(|column| column.name.clone()));
+        } else if source.table == table.name {
+            read.extend(source.schema.fields().iter().map(|field| field.name().clone()));
+            read.extend(
+                source.filters.iter().flat_map(collect_columns).map(|it| it.name().to_owned()),
+            );
+        }
+    }
+    read.retain(|name| table.columns.iter().any(|column| column.name == *name));
+    read
+}
+
+/// Returns a plain view that selects only these columns of its query.
+fn with_columns(view: &ViewDefinition, columns: &[String]) -> Option<ViewDefinition> {
+    let quoted = |name: &String| {
+        if view.is_postgres() {
+            format!("\"{}\"", name.replace('"', "\"\""))
+        } else {
+            identifier_sql(name)
+        }
+    };
+    let list: Vec<_> = columns.iter().map(quoted).collect();
+    let query_sql = format!("SELECT {} FROM (\n{}\n) AS q", list.join(", "), view.query_sql);
+    let parsed = parse::parse_script_in(&query_sql, view.is_postgres()).ok()?.pop()?;
+    let Statement::Query(mut query) = parsed.statement else { return None };
+    view.pin().attach(&mut query);
+    Some(ViewDefinition { query: (*query).into(), query_sql, ..view.clone() })
+}

@@ -1,0 +1,199 @@
+//! Plans the statements about sinks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sqlparser::ast::Ident;
+
+use super::ScriptPlanner;
+use crate::catalog::{
+    Materialization, MaterializedView, Namespace, Relation, SinkTarget, TableDefinition,
+};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::privileges::is_visible;
+use crate::script::{JobPlan, PipelineStep, Step, ViewAction};
+use crate::statement::{
+    ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
+};
+use crate::types::identifier_sql;
+use crate::{define, parse};
+
+impl ScriptPlanner<'_> {
+    pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<(), SqlErrors> {
+        let CreateSink { name, mode, .. } = create;
+        self.check_timeline("CREATE SINK", name.span)?;
+        let old = match self.session.relation(&name.value) {
+            Some(_) if mode.or_replace => Some(self.view_of_kind(name, "sink", true)?),
+            _ => None,
+        };
+        if old.is_none()
+            && let Some(message) = define::relation_exists(&self.session, name, *mode, "sink")?
+        {
+            self.push(Step::Done { message });
+            return Ok(());
+        }
+        let (sink, job) = self.define_sink(create)?;
+        if let Some(old) = old {
+            if let Some(kept) = continued(&old, &sink) {
+                let change = if kept.table == old.table { "is unchanged" } else { "altered" };
+                self.push(Step::Done { message: format!("sink {} {change}", old.table.name) });
+                if !self.unbuilt.contains_key(&old.record.id) {
+                    self.session.catalog.put_relation(Relation::Table(kept.table));
+                }
+                return Ok(());
+            }
+            self.push_view_step(&old, ViewAction::Remove);
+            let message = format!(
+                "{old} starts again with all rows; what it has written so far is not removed"
+            );
+            self.push(Step::Warning { message });
+        }
+        self.build(&sink, 1, false);
+        self.confirm_created(&sink);
+        self.warn_of_job(&sink.table, job);
+        Ok(())
+    }
+
+    /// Defines a sink with the most capable target that its connector accepts.
+    fn define_sink(&self, create: &CreateSink) -> Result<(MaterializedView, JobPlan), SqlErrors> {
+        let view = self.view_of_rows(create)?;
+        let names = |key: &[Ident]| key.iter().map(|it| it.value.clone()).collect::<Vec<_>>();
+        let is_key_declared = !create.key.is_empty();
+        let mut keys =
+            vec![if is_key_declared { names(&create.key) } else { view.table.primary_key.clone() }];
+        keys.extend((!is_key_declared && !keys[0].is_empty()).then(Vec::new));
+        let mut first_error = None;
+        for (takes_changes, key) in
+            [true, false].into_iter().flat_map(|it| keys.iter().map(move |key| (it, key)))
+        {
+            let attempt = self.target_of(create, &view.table, key).and_then(|target| {
+                let mut table = TableDefinition::clone(&view.table);
+                table.set_sink_target(&SinkTarget { is_key_declared, takes_changes, ..target });
+                let sink = MaterializedView { table: Arc::new(table), ..view.clone() };
+                self.checked_job(&sink, create.name.span).map(|job| (sink, job))
+            });
+            match attempt {
+                Ok(found) => return Ok(found),
+                // The error without the assumption of changes is about the relation as it is.
+                Err(errors) if !takes_changes => drop(first_error.get_or_insert(errors)),
+                Err(_) => {}
+            }
+        }
+        Err(first_error.unwrap_or(SqlErrors(Vec::new())))
+    }
+
+    /// Defines the view that has the rows of a sink's relation.
+    fn view_of_rows(&self, create: &CreateSink) -> Result<MaterializedView, SqlErrors> {
+        let from = identifier_sql(self.relation(&create.from)?.name());
+        let query_sql = format!("SELECT * FROM {from}");
+        let parsed = parse::parse_script(&query_sql)?.pop().map(|parsed| parsed.statement);
+        let Some(Statement::Query(query)) = parsed else {
+            return Err(SqlError::at(
+                SqlErrorCode::Internal,
+                create.from.span,
+                "a sink has no query",
+            )
+            .into());
+        };
+        let (name, mode, columns) = (create.name.clone(), CreateMode::default(), Vec::new());
+        let view =
+            CreateView { name, mode, columns, query, query_sql: query_sql.clone(), comment: None };
+        let view = self
+            .definer(true)
+            .define_materialized(&self.session, &view, create.freshness)
+            .map_err(|mut errors| {
+            errors
+                .0
+                .iter_mut()
+                .for_each(|it| *it = SqlError::at(it.code, create.from.span, &it.message));
+            errors
+        })?;
+        Ok(view.with_record(&Materialization { select: query_sql, ..view.record.clone() }))
+    }
+
+    /// Checks the external table of a sink with these columns and this key.
+    fn target_of(
+        &self,
+        create: &CreateSink,
+        sink: &TableDefinition,
+        key: &[String],
+    ) -> Result<SinkTarget, SqlErrors> {
+        let ident = |name: &String| Ident::with_span(create.name.span, name);
+        let column = |column: &crate::catalog::Column| {
+            let (data_type, declared) = (column.data_type.clone(), column.declared.clone());
+            let kind = ColumnClauseKind::Physical { data_type, declared, nullable: true };
+            ColumnClause { name: ident(&column.name), kind, comment: None }
+        };
+        let table = CreateTable {
+            name: create.name.clone(),
+            mode: CreateMode::default(),
+            columns: sink.columns.iter().map(column).collect(),
+            watermark: None,
+            primary_key: key.iter().map(ident).collect(),
+            partitioned_by: Vec::new(),
+            options: create.options.clone(),
+            like: None,
+            comment: None,
+        };
+        let refused =
+            |message: &str| SqlError::at(SqlErrorCode::InvalidOption, create.name.span, message);
+        if define::is_managed(&table) {
+            return Err(refused("a sink needs the 'connector' of an external table").into());
+        }
+        let table = self.definer(true).define_table(self.context(), &table)?;
+        if table.managed().is_some() {
+            return Err(refused("a sink cannot write to the directory of a table or view").into());
+        }
+        let (options, TableDefinition { connector, primary_key: key, .. }) =
+            (table.plain_options(), table);
+        Ok(SinkTarget { connector, options, key, is_key_declared: false, takes_changes: false })
+    }
+
+    pub(super) fn suspend_sink(&mut self, name: &Ident, suspends: bool) -> Result<(), SqlErrors> {
+        let sink = self.view_of_kind(name, "sink", true)?;
+        let (action, verb) = if suspends {
+            (ViewAction::Suspend, "suspended")
+        } else {
+            (ViewAction::Resume, "resumed")
+        };
+        self.push_view_step(&sink, action);
+        self.push(Step::Done { message: format!("sink {} {verb}", sink.table.name) });
+        Ok(())
+    }
+
+    pub(super) fn show_sinks(&mut self) {
+        let tables = self.session.layers().flat_map(crate::catalog::Catalog::tables);
+        let sinks = tables.filter(|it| it.is_sink() && is_visible(Namespace::Relation, &it.name));
+        let ids = sinks.filter_map(|sink| Some(sink.view_id()?.to_owned())).collect();
+        self.push(Step::Pipeline(PipelineStep::ShowSinks(ids)));
+    }
+}
+
+/// Returns a running sink with the freshness and the connection options of a new definition, if that
+/// differs in nothing else.
+fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<MaterializedView> {
+    let (target, wanted) = (old.table.sink_target()?, new.table.sink_target()?);
+    let connector = rainstorm_core::connector::named(&target.connector)?;
+    let identity = |target: &SinkTarget| {
+        let options = target.options.iter().filter(|(key, _)| !connector.is_for_connection(key));
+        let options: BTreeMap<_, _> =
+            options.map(|(key, value)| (key.clone(), value.clone())).collect();
+        (target.connector.clone(), options, target.is_key_declared.then(|| target.key.clone()))
+    };
+    if old.query != new.query || identity(&target) != identity(&wanted) {
+        return None;
+    }
+    let mut table = TableDefinition::clone(&old.table);
+    table.set_sink_target(&SinkTarget { options: wanted.options, ..target });
+    let mut record = old.record.clone();
+    if record.freshness_ms != new.record.freshness_ms {
+        let settings = crate::settings::Settings::of_view(
+            &record.settings,
+            crate::settings::TimelineUse::Reads,
+        )
+        .ok()?;
+        record.freshness_ms = new.record.freshness_ms;
+        record.settings = settings.for_view(record.freshness_ms);
+    }
+    Some(MaterializedView { table: Arc::new(table), ..old.clone() }.with_record(&record))
+}

@@ -1,0 +1,360 @@
+//! Plans the statements about shared sources.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_base::ids::unique_id;
+use rainstorm_core::connector::upstream::{Listed, RemoteName};
+use rainstorm_core::connector::{ConnectorContext, named};
+use rainstorm_core::option::OptionSubject;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use super::materialized::has_dependent;
+use crate::catalog::{GenerationId, Mirror, Relation, SharedSource, TableDefinition};
+use crate::define::Dependency;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::passwords::Passwords;
+use crate::script::{PipelineStep, Step};
+use crate::statement::{RemoteTable, SourceCommand, TableName, TableOption};
+use crate::table_options::check_unmasked;
+use crate::types::{identifier_sql, text_sql};
+use crate::{infer, show};
+
+/// A source that a statement names.
+struct Source {
+    name: String,
+    span: Span,
+    record: SharedSource,
+}
+
+fn invalid(span: Span, message: String) -> SqlError {
+    SqlError::at(SqlErrorCode::InvalidStatement, span, message)
+}
+
+impl ScriptPlanner<'_> {
+    pub(super) fn source_command(
+        &mut self,
+        name: &TableName,
+        command: &SourceCommand,
+    ) -> Result<(), SqlErrors> {
+        let (TableName { name, if_exists }, catalog) = (name, &self.session.catalog);
+        let found = catalog.source_named(&name.value).and_then(|table| {
+            let (name, span) = (catalog.name_of_source(table).to_owned(), name.span);
+            Some(Source { name, span, record: table.shared_source()? })
+        });
+        let message = match (found, command) {
+            (Some(source), SourceCommand::Create { if_not_exists: true, .. }) => {
+                format!("source {} already exists", source.name)
+            }
+            (_, SourceCommand::Create { options, tables, .. }) => {
+                self.create_source(name, options, tables.as_deref())?
+            }
+            (None, _) if *if_exists => format!("source {} does not exist", name.value),
+            (None, _) => {
+                let message = format!("there is no source '{}'", name.value);
+                return Err(SqlError::at(SqlErrorCode::UnknownTable, name.span, message).into());
+            }
+            (Some(source), SourceCommand::ShowCreate) => {
+                self.push(Step::Rows(show::text_rows(["statement"], [[self.source_sql(&source)]])));
+                return Ok(());
+            }
+            (Some(source), SourceCommand::Drop(cascades)) => {
+                self.drop_source(&source, *cascades)?
+            }
+            (Some(source), SourceCommand::Add(tables)) => {
+                self.add_tables(source, tables.as_deref(), false)?
+            }
+            (Some(source), SourceCommand::Remove(tables, cascades)) => {
+                self.remove_tables(&source, tables, *cascades)?
+            }
+            (Some(source), SourceCommand::Refresh(tables)) => {
+                self.refresh_tables(source, tables)?
+            }
+            (Some(source), SourceCommand::Set(options)) => {
+                self.set_source_options(source, options)?
+            }
+        };
+        self.push(Step::Done { message });
+        Ok(())
+    }
+
+    fn create_source(
+        &mut self,
+        name: &Ident,
+        options: &[TableOption],
+        tables: Option<&[RemoteTable]>,
+    ) -> Result<String, SqlErrors> {
+        self.check_timeline("CREATE SOURCE", name.span)?;
+        let mut values: BTreeMap<_, _> =
+            options.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
+        let connector = values.remove("connector").unwrap_or_default();
+        let id = unique_id().simple().to_string();
+        let record = SharedSource {
+            id,
+            connector,
+            options: values,
+            last_table: 0,
+            restarts: 0,
+            skipped: BTreeMap::new(),
+        };
+        check_source(&record, options, name.span)?;
+        self.create_schema(name, false, None)?;
+        self.add_tables(Source { name: name.value.clone(), span: name.span, record }, tables, true)
+    }
+
+    /// Adds the named tables, or else all that the source lacks and can mirror.
+    fn add_tables(
+        &mut self,
+        mut source: Source,
+        named: Option<&[RemoteTable]>,
+        is_new: bool,
+    ) -> Result<String, SqlErrors> {
+        let remote = |table: &RemoteTable| RemoteName {
+            schema: table.schema.as_ref().map(|it| it.value.clone()).unwrap_or_default(),
+            table: table.name.value.clone(),
+        };
+        let names: Option<Vec<_>> = named.map(|tables| tables.iter().map(remote).collect());
+        let listed = infer::remote_tables(&source.record, names.as_deref())
+            .map_err(|it| it.or_at(source.span))?;
+        let known =
+            self.session.catalog.tables_of_source(&source.record.id).filter_map(|it| it.mirror());
+        let mut known: Vec<_> = known.map(|mirror| mirror.remote).collect();
+        let mut awaited = Vec::new();
+        if named.is_none() {
+            source.record.skipped.clear();
+        }
+        for (index, listed) in listed.into_iter().enumerate() {
+            let (written, remote) =
+                (named.and_then(|tables| tables.get(index)), listed.name.clone());
+            let is_known = known.contains(&remote);
+            let table = if is_known {
+                Err("the source has it already".to_owned())
+            } else {
+                self.mirror_of(&source, listed, written)
+            };
+            match (table, written) {
+                (Ok(table), _) => {
+                    source.record.last_table += 1;
+                    source.record.skipped.remove(&remote.to_string());
+                    awaited.push((source.record.last_table, 1));
+                    self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+                    known.push(remote);
+                }
+                (Err(reason), Some(written)) => {
+                    return Err(invalid(
+                        written.name.span,
+                        format!("cannot mirror table {remote}: {reason}"),
+                    )
+                    .into());
+                }
+                (Err(_), None) if is_known => {}
+                (Err(reason), None) => {
+                    self.push(Step::Warning {
+                        message: format!("table {remote} is skipped: {reason}"),
+                    });
+                    source.record.skipped.insert(remote.to_string(), reason);
+                }
+            }
+        }
+        let count = crate::error::counted(awaited.len(), "table");
+        self.put_source(&source, awaited, is_new);
+        Ok(format!(
+            "source {} {} {count}",
+            source.name,
+            if is_new { "created with" } else { "has gained" }
+        ))
+    }
+
+    /// Defines the next table of a source. The error says why it cannot be mirrored.
+    fn mirror_of(
+        &self,
+        source: &Source,
+        listed: Listed,
+        written: Option<&RemoteTable>,
+    ) -> Result<TableDefinition, String> {
+        let alias = written.and_then(|table| table.alias.as_ref());
+        let name =
+            format!("{}.{}", source.name, alias.map_or(&listed.name.table, |alias| &alias.value));
+        if self.session.catalog.relation(&name).is_some() {
+            return Err(format!("'{name}' exists already; add the table with AS and another name"));
+        }
+        let id = GenerationId {
+            source: source.record.id.clone(),
+            table: source.record.last_table + 1,
+            number: 0,
+        };
+        let mut table = TableDefinition::of_generation(&name, &id, &listed.shape?)?;
+        table.set_mirror(&Mirror { remote: listed.name, newest: 1 });
+        Ok(table)
+    }
+
+    fn put_source(&mut self, source: &Source, awaited: Vec<(u64, u64)>, is_new: bool) {
+        let table = TableDefinition::of_source(&source.name, &source.record);
+        self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        self.push(Step::Pipeline(PipelineStep::Source {
+            id: source.record.id.clone(),
+            awaited,
+            is_new,
+        }));
+    }
+
+    fn table_of_source(
+        &self,
+        source: &Source,
+        name: &Ident,
+    ) -> Result<(Arc<TableDefinition>, GenerationId), SqlError> {
+        let names = [format!("{}.{}", source.name, name.value), name.value.clone()];
+        let tables = names.iter().filter_map(|name| self.session.table(name));
+        let mut tables = tables.filter_map(|table| Some((Arc::clone(table), table.generation()?)));
+        tables.find(|(_, id)| id.source == source.record.id && id.table > 0).ok_or_else(|| {
+            let message = format!("source '{}' has no table '{}'", source.name, name.value);
+            SqlError::at(SqlErrorCode::UnknownTable, name.span, message)
+        })
+    }
+
+    fn drop_mirror(
+        &mut self,
+        table: Arc<TableDefinition>,
+        cascades: bool,
+        span: Span,
+    ) -> Result<(), SqlError> {
+        let dependents =
+            self.definer(true).dependents(&self.session, Dependency::Relation(&table.name));
+        if let Some(dependent) = dependents.first().filter(|_| !cascades) {
+            return Err(has_dependent(&table.name, dependent, span));
+        }
+        self.drop_cascading(&Relation::Table(table));
+        Ok(())
+    }
+
+    fn remove_tables(
+        &mut self,
+        source: &Source,
+        names: &[Ident],
+        cascades: bool,
+    ) -> Result<String, SqlErrors> {
+        for name in names {
+            let (table, _) = self.table_of_source(source, name)?;
+            self.drop_mirror(table, cascades, name.span)?;
+        }
+        self.put_source(source, Vec::new(), false);
+        Ok(format!("source {} altered", source.name))
+    }
+
+    /// Copies the named tables again. Without names, the source begins again with all its tables.
+    fn refresh_tables(&mut self, mut source: Source, names: &[Ident]) -> Result<String, SqlErrors> {
+        let named = names.iter().map(|name| Ok(self.table_of_source(&source, name)?.0));
+        let mut tables = named.collect::<Result<Vec<_>, SqlError>>()?;
+        if names.is_empty() {
+            source.record.restarts += 1;
+            tables.extend(self.session.catalog.tables_of_source(&source.record.id).cloned());
+        }
+        let mut awaited = Vec::new();
+        for mut table in tables.into_iter().map(Arc::unwrap_or_clone) {
+            let Some(id) = table.generation() else { continue };
+            let Some(mut mirror) = table.mirror() else { continue };
+            mirror.newest += 1;
+            table.set_mirror(&mirror);
+            awaited.push((id.table, mirror.newest));
+            self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        }
+        self.put_source(&source, awaited, false);
+        Ok(format!("source {} refreshed", source.name))
+    }
+
+    fn set_source_options(
+        &mut self,
+        mut source: Source,
+        options: &[TableOption],
+    ) -> Result<String, SqlErrors> {
+        let connector = named(&source.record.connector);
+        if let Some(fixed) = options
+            .iter()
+            .find(|option| !connector.is_some_and(|it| it.is_for_connection(&option.key)))
+        {
+            let message = format!("ALTER SOURCE cannot change the option '{}'", fixed.key);
+            let error = SqlError::at(SqlErrorCode::InvalidOption, fixed.key_span, message);
+            return Err(error.with_help("it changes only the address, the login and TLS").into());
+        }
+        source.record.options.extend(options.iter().map(|it| (it.key.clone(), it.value.clone())));
+        check_source(&source.record, options, source.span)?;
+        self.put_source(&source, Vec::new(), false);
+        Ok(format!("source {} altered", source.name))
+    }
+
+    fn drop_source(&mut self, source: &Source, cascades: bool) -> Result<String, SqlErrors> {
+        let catalog = self.session.catalog.clone();
+        for table in catalog.tables_of_source(&source.record.id) {
+            self.drop_mirror(Arc::clone(table), cascades, source.span)?;
+            self.steps.pop();
+        }
+        self.session.catalog.remove_source(&source.record.id);
+        if self.session.catalog.schema(&source.name).is_some() {
+            self.push(Step::Warning {
+                message: format!("schema {} stays, because it has other objects", source.name),
+            });
+        }
+        let id = source.record.id.clone();
+        self.push(Step::Pipeline(PipelineStep::Source { id, awaited: Vec::new(), is_new: false }));
+        Ok(format!("source {} dropped", source.name))
+    }
+
+    fn source_sql(&self, Source { name, record, .. }: &Source) -> String {
+        let connector = ("connector".to_owned(), record.connector.clone());
+        let options = [connector].into_iter().chain(record.options.clone());
+        let options: Vec<_> = options
+            .map(|(key, value)| format!("  {} = {}", text_sql(&key), text_sql(&value)))
+            .collect();
+        let catalog = &self.session.catalog;
+        let table = |table: &Arc<TableDefinition>| {
+            let (RemoteName { schema, table: remote }, own) =
+                (table.mirror()?.remote, catalog.split(&table.name).1);
+            let alias =
+                if own == remote { String::new() } else { format!(" AS {}", identifier_sql(own)) };
+            Some(format!("{}.{}{alias}", identifier_sql(&schema), identifier_sql(&remote)))
+        };
+        let tables: Vec<_> = catalog.tables_of_source(&record.id).filter_map(table).collect();
+        let (name, options, tables) =
+            (identifier_sql(name), options.join(",\n"), tables.join(", "));
+        Passwords::find(&format!("CREATE SOURCE {name} WITH (\n{options}\n) FOR TABLES ({tables})"))
+            .masked()
+    }
+}
+
+/// Checks the options of a source. `written` are those of the statement.
+fn check_source(
+    source: &SharedSource,
+    written: &[TableOption],
+    span: Span,
+) -> Result<(), SqlErrors> {
+    check_unmasked(written)?;
+    let at = |key: &str| written.iter().find(|it| it.key == key).map_or(span, |it| it.key_span);
+    let refused =
+        |key: &str, message: String| SqlError::at(SqlErrorCode::InvalidOption, at(key), message);
+    let Some(connector) = named(&source.connector) else {
+        let message =
+            "a source needs the 'connector' of a database, such as 'postgres-cdc' or 'mysql-cdc'";
+        return Err(refused("connector", message.to_owned()).into());
+    };
+    let declared = connector.options();
+    if let Some(key) = source.options.keys().find(|key| !declared.iter().any(|it| it.matches(key)))
+    {
+        let error = refused(
+            key,
+            format!("a source with connector '{}' has no option '{key}'", source.connector),
+        );
+        return Err(error.with_suggestion(suggest(key, declared.iter().map(|it| it.key))).into());
+    }
+    match connector.upstream(&source.options, &source.id, &ConnectorContext::for_planning()) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(match &error.subject {
+            OptionSubject::UnknownKey(key) | OptionSubject::Value(key) => {
+                refused(key, error.to_string())
+            }
+            _ => refused("connector", error.to_string()),
+        }
+        .into()),
+    }
+}

@@ -1,0 +1,129 @@
+//! The statements that change a running view, and those about sinks and shared sources.
+
+use std::time::Duration;
+
+use sqlparser::ast::Ident;
+
+use super::{CreateMode, CreateView, Statement, TableName, TableOption, ViewCommand};
+
+/// A statement that changes a pipeline while it runs.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum PipelineCommand {
+    /// Another query for a materialized view.
+    Replace(Replacement),
+    /// ALTER MATERIALIZED VIEW … APPLY, of a draft.
+    Apply(TableName),
+    /// SHOW DIFF, of a draft.
+    Diff(Ident),
+    /// ALTER MATERIALIZED VIEW … SET FRESHNESS or SET PARALLELISM.
+    Configure(TableName, ViewSetting),
+    /// CREATE SINK.
+    CreateSink(CreateSink),
+    /// ALTER SINK … SUSPEND (`true`) or RESUME.
+    SuspendSink(TableName, bool),
+    /// DROP SINK.
+    DropSink(TableName),
+    /// SHOW SINKS.
+    ShowSinks,
+    /// A statement about the shared source with this name.
+    Source(TableName, SourceCommand),
+    /// SHOW SOURCES.
+    ShowSources,
+}
+
+/// CREATE OR REPLACE MATERIALIZED VIEW, ALTER MATERIALIZED VIEW … AS, or the creation of a draft.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct Replacement {
+    /// The view or the draft, with the new query.
+    pub create: CreateView,
+    /// FRESHNESS.
+    pub freshness: Option<Duration>,
+    /// The view that a draft REPLACES.
+    pub original: Option<Ident>,
+    /// KEEP STATE.
+    pub keeps_state: bool,
+}
+
+/// A property of a view that does not affect its rows.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ViewSetting {
+    /// FRESHNESS.
+    Freshness(Duration),
+    /// PARALLELISM.
+    Parallelism(u64),
+}
+
+/// CREATE SINK.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateSink {
+    /// Its name.
+    pub name: Ident,
+    /// OR REPLACE and IF NOT EXISTS.
+    pub mode: CreateMode,
+    /// The relation whose rows it writes.
+    pub from: Ident,
+    /// PRIMARY KEY, if it is not that of the relation.
+    pub key: Vec<Ident>,
+    /// FRESHNESS.
+    pub freshness: Option<Duration>,
+    /// The options of the external table.
+    pub options: Vec<TableOption>,
+}
+
+/// A statement about one shared source.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum SourceCommand {
+    /// CREATE SOURCE.
+    Create {
+        /// IF NOT EXISTS.
+        if_not_exists: bool,
+        /// The options of the database.
+        options: Vec<TableOption>,
+        /// FOR TABLES, or `None` for all.
+        tables: Option<Vec<RemoteTable>>,
+    },
+    /// ADD TABLE, or ADD ALL TABLES.
+    Add(Option<Vec<RemoteTable>>),
+    /// DROP TABLE, and whether it has CASCADE.
+    Remove(Vec<Ident>, bool),
+    /// REFRESH TABLE, or without tables REFRESH, which begins at another position of the log.
+    Refresh(Vec<Ident>),
+    /// SET.
+    Set(Vec<TableOption>),
+    /// DROP SOURCE, and whether it has CASCADE.
+    Drop(bool),
+    /// SHOW CREATE SOURCE.
+    ShowCreate,
+}
+
+/// A table of another database.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteTable {
+    /// Its schema there, unless that is the source's default.
+    pub schema: Option<Ident>,
+    /// Its name there.
+    pub name: Ident,
+    /// Its name here, if that differs.
+    pub alias: Option<Ident>,
+}
+
+impl Statement {
+    /// Returns the new query of a materialized view, if the statement has one.
+    pub(crate) fn replacement(&self) -> Option<&Replacement> {
+        let Self::Materialized(command) = self else { return None };
+        let ViewCommand::Pipeline(command) = &**command else { return None };
+        if let PipelineCommand::Replace(replacement) = &**command {
+            Some(replacement)
+        } else {
+            None
+        }
+    }
+}
