@@ -14,9 +14,11 @@ use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTabl
 use rainstorm_engine::connector::filesystem::managed::Snapshot;
 use rainstorm_engine::connector::filesystem::size::estimated_rows;
 use rainstorm_engine::connector::inference::column_lookup;
+use rainstorm_engine::connector::upstream::{Listed, RemoteName, Upstream};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::PlanChoices;
+use rainstorm_planner::catalog::SharedSource;
 use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::infer::{Inference, InferenceScope};
 use rainstorm_timeline::{Opener, Timestamp};
@@ -79,6 +81,16 @@ struct Blocking {
     cancelled: CancellationToken,
 }
 
+/// Creates the database of a shared source.
+pub(crate) fn upstream_of(
+    source: &SharedSource,
+    context: &ConnectorContext,
+) -> Result<Arc<dyn Upstream>> {
+    let unknown = || Error::Invalid(format!("there is no connector '{}'", source.connector));
+    let connector = rainstorm_engine::connector::named(&source.connector).ok_or_else(unknown)?;
+    Ok(connector.upstream(&source.options, &source.id, context)?)
+}
+
 impl Inference for Blocking {
     fn infer(&self, options: &BTreeMap<String, String>) -> Result<InferredTable> {
         if let Some(known) = lock(&self.inference.tables).get(options) {
@@ -108,6 +120,28 @@ impl Inference for Blocking {
         let table = self.runtime.block_on(inferred).ok_or_else(cancelled)??;
         lock(&self.inference.tables).insert(options, &table);
         Ok(table)
+    }
+
+    fn remote_tables(
+        &self,
+        source: &SharedSource,
+        names: Option<&[RemoteName]>,
+    ) -> Result<Vec<Listed>> {
+        let context = ConnectorContext {
+            storage: self.inference.storage.clone(),
+            clock: Arc::new(SystemClock),
+        };
+        let upstream = upstream_of(source, &context)?;
+        let qualified = |name: &RemoteName| {
+            let schema = Some(name.schema.clone()).filter(|schema| !schema.is_empty());
+            RemoteName {
+                schema: schema.unwrap_or_else(|| upstream.default_schema()),
+                ..name.clone()
+            }
+        };
+        let names: Option<Vec<_>> = names.map(|names| names.iter().map(qualified).collect());
+        let listed = self.cancelled.run_until_cancelled(upstream.list(names.as_deref()));
+        self.runtime.block_on(listed).ok_or_else(cancelled)?
     }
 
     fn is_written_by_jobs(&self, options: &BTreeMap<String, String>) -> Result<bool> {

@@ -81,6 +81,7 @@ impl Master {
             rescaler: Rescaler::new(&node.clock, &workers, &jobs),
             planner,
             views,
+            sources: crate::script::sources::Sources::default(),
             admin,
             jobs,
             node,

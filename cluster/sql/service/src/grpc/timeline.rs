@@ -64,7 +64,7 @@ impl TimelineService for TimelineApi {
 async fn encode(reply: Reply) -> Result<Bytes, Status> {
     let in_memory = |part: &Part| if matches!(part, Part::Rows(_)) { part.bytes() } else { 0 };
     let bytes: u64 = match &reply {
-        Reply::Snapshot(_) => u64::MAX,
+        Reply::Snapshot(_) | Reply::Replaced { .. } => u64::MAX,
         Reply::Changes { parts, .. } => parts.iter().map(in_memory).sum(),
         Reply::Tail { changes, .. } => {
             changes.iter().flat_map(|change| &change.parts).map(in_memory).sum()

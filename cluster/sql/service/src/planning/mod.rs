@@ -10,18 +10,20 @@ use std::time::Duration;
 use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::ErrorKind;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
+use rainstorm_engine::connector::timeline::ManagedSink;
+use rainstorm_engine::graph::SinkTarget;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
+use rainstorm_engine::{Error, ErrorKind};
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
-use rainstorm_planner::catalog::{Catalog, Change, Namespace};
+use rainstorm_planner::catalog::{Catalog, Change, Namespace, TableDefinition};
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
 use rainstorm_planner::session::Session;
@@ -53,6 +55,9 @@ const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(crate) const VIEW_VARIABLE: &str = "materialized view";
 /// The variable that marks the job of a view as planned for the timeline.
 pub(crate) const TICKED_VARIABLE: &str = "view on the timeline";
+
+/// The variable that marks the job of a view as that of a sink. Its value is the sink's relation, as JSON.
+pub(crate) const SINK_VARIABLE: &str = "relation of the sink";
 
 /// A planned script.
 pub(crate) struct Planned {
@@ -186,16 +191,53 @@ impl ScriptPlanner {
         Ok(Planned { base: Some((shared, own)), ..planned })
     }
 
-    /// Plans a script that uses only the given definitions.
+    /// Plans a script that uses only the given definitions, and any `choices` that have been made.
     pub(crate) async fn plan_with(
         &self,
         definitions: &Catalog,
         request: &ExecuteRequest,
+        choices: Option<&PlanChoices>,
     ) -> Result<Planned, Stop> {
         let mut session = Session::default();
         session.catalog.inherit(definitions);
-        let inference = self.inference(InferredTables::default(), None);
+        let inference = self.inference(InferredTables::default(), choices);
         self.plan_in(session, request, &BTreeMap::new(), inference, false).await
+    }
+
+    /// Calls the planner on a thread of its own, outside any script.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        function: impl FnOnce(&Planner) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let (planner, inference) =
+            (self.planner.clone(), self.inference(InferredTables::default(), None));
+        let (runtime, stopped) = (Handle::current(), CancellationToken::new());
+        let _stop = stopped.clone().drop_guard();
+        planning_threads::on_thread(move || {
+            let _scope = inference.enter(runtime, stopped);
+            function(&planner)
+        })
+        .await
+    }
+
+    /// Changes the shared catalog, and repeats that until no other change has come in between.
+    pub(crate) async fn change_catalog<F: Future<Output = Result<Catalog, Error>>>(
+        self: &Arc<Self>,
+        change: impl Fn(Catalog) -> F,
+    ) -> Result<(), Error> {
+        loop {
+            let base = self.catalog.snapshot().await?;
+            let catalog = change(base.catalog.clone()).await?;
+            if catalog.changes_since(&base.catalog).is_empty() {
+                return Ok(());
+            }
+            // The commit is never interrupted: the cached catalog must match the stored one.
+            let planner = Arc::clone(self);
+            let commit = tokio::spawn(async move { planner.catalog.commit(&base, &catalog).await });
+            if commit.await.map_err(|error| Error::Internal(error.to_string()))?? {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the inference for one script. Without `stored` choices the planner makes its own, unless
@@ -337,6 +379,7 @@ impl ScriptPlanner {
         let (mut session, mut steps) = planned.await?;
         self.check_dialect(&session)?;
         connect_moved_view(request, &session, &mut steps)?;
+        connect_sink(request, &mut steps)?;
         reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
@@ -421,6 +464,28 @@ fn connect_moved_view(
         if let Step::Job(job) = &mut timed.step {
             let definitions = session.catalog.inherited_in_use();
             put_on_timeline(&mut job.graph, &definitions, view, &request.job_name)?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes the job of a sink commit its checkpoints to the timeline, as that of a view does.
+fn connect_sink(request: &ExecuteRequest, steps: &mut [TimedStep]) -> Result<(), Error> {
+    let relation = request.variables.get(SINK_VARIABLE);
+    let Some(relation) = relation.filter(|_| request.variables.contains_key(VIEW_VARIABLE)) else {
+        return Ok(());
+    };
+    let relation =
+        serde_json::from_str(relation).map_err(|it| Error::unreadable("the job of a sink", it))?;
+    let mark = ManagedSink { relation, has_upserts: false, is_external: true };
+    for timed in steps {
+        let Step::Job(job) = &mut timed.step else { continue };
+        for sink in job.graph.stages.iter_mut().filter_map(|stage| stage.sink.as_mut()) {
+            if let SinkTarget::Connector { options, .. } = &mut sink.target
+                && TableDefinition::is_target_of_sink(&sink.table)
+            {
+                mark.add_to(options);
+            }
         }
     }
     Ok(())

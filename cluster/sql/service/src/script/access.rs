@@ -10,6 +10,7 @@ use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
 use rainstorm_planner::catalog::{Change, Difference, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::script::PipelineStep;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
@@ -194,6 +195,10 @@ pub(super) fn log_ddl(planned: &Planned) {
             Step::Secret(SecretCommand::Create { name, .. }) => format!("CREATE SECRET {name}"),
             Step::Secret(SecretCommand::Drop { name, .. }) => format!("DROP SECRET {name}"),
             Step::View(step) => format!("{:?} of materialized view {}", step.action, step.name),
+            Step::Pipeline(PipelineStep::Draft { draft, explains: false, .. }) => {
+                format!("build of draft {}", draft.name)
+            }
+            Step::Pipeline(PipelineStep::Apply(id)) => format!("APPLY of draft {id}"),
             Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),

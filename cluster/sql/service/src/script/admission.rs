@@ -57,6 +57,11 @@ impl ScriptRun {
                     .to_owned(),
             ));
         }
+        let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(it) if super::pipeline::columns_of(it).is_none());
+        if self.session.is_empty() && steps.iter().any(changes_pipeline) {
+            let message = "views and sources belong to the catalog, and a script changes only its own definitions: use `rainstorm sql`";
+            return Err(invalid(message.to_owned()));
+        }
         check_logs(steps, !self.session.is_empty())?;
         if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
             let reason = if steps.iter().any(|step| matches!(step, Step::Write(_))) {

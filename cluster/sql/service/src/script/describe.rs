@@ -73,6 +73,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         Step::User(UserCommand::Token { action: TokenAction::Show, .. }) => {
             token_rows(&std::collections::BTreeMap::new(), 0)?.schema()
         }
+        Step::Pipeline(step) if let Some(columns) = super::pipeline::columns_of(step) => columns,
         Step::Maintain(_, Maintenance::ShowPartitions(_)) => strings(PARTITION_COLUMN),
         Step::Done { .. }
         | Step::Warning { .. }
@@ -86,6 +87,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::Write(_)
         | Step::Purge(_)
         | Step::View(_)
+        | Step::Pipeline(_)
         | Step::Reading(_)
         | Step::Flush
         | Step::Transaction(_)

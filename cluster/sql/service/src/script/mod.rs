@@ -27,11 +27,13 @@ mod location;
 pub(crate) mod lookup;
 pub(crate) mod mutable;
 mod notices;
+mod pipeline;
 mod plan;
 mod purge;
 pub(crate) mod reading;
 mod remove;
 pub(crate) mod resume;
+pub(crate) mod sources;
 mod start;
 mod step;
 pub(crate) mod stop;
@@ -98,6 +100,7 @@ pub(crate) struct Scripts {
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
     pub(crate) views: Views,
+    pub(crate) sources: sources::Sources,
     pub(crate) lookups: LookupPlans,
     pub(crate) inserts: write::values::InsertPlans,
     pub(crate) key_locks: write::locks::KeyLocks,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::datatypes::FieldRef;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
@@ -16,13 +17,14 @@ use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_ma
 use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::catalog::{Catalog, TableDefinition};
+use rainstorm_planner::catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp, stored_bytes};
 
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
+use crate::script::views::hand_over;
 use crate::session::floors::Floor;
 use crate::sql_state::LOCK_NOT_AVAILABLE;
 use crate::table_paths;
@@ -70,7 +72,15 @@ impl Scripts {
             floor = floor.max(timeline.confirmed_now().await?);
         }
         let (deadline, mut served) = (clock.instant() + settings.timeout, relations.to_vec());
+        let may_be_replaced = |it: &Arc<Definition>| {
+            it.url().contains("/view-") || GenerationId::of_url(it.url()).is_some()
+        };
+        let may_be_replaced = relations.iter().any(may_be_replaced);
+        let mut faults = Vec::new();
         let mut moment = loop {
+            if may_be_replaced {
+                (served, faults) = Box::pin(self.served_now(timeline, &served)).await?;
+            }
             let moving = self.await_moves(timeline, &served, deadline).await?;
             let timeout = deadline.since(clock.instant());
             let moment = if in_files {
@@ -78,14 +88,15 @@ impl Scripts {
             } else {
                 timeline.read(&served, floor, timeout).await
             };
-            if !served.iter().any(|relation| relation.url().contains("/view-")) {
+            if !may_be_replaced {
                 break moment?;
             }
             // A build leaves the timeline as soon as it is replaced, perhaps before it was read.
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
-            let rebuilt: Vec<_> = served.iter().map(|view| as_served(view, catalog)).collect();
-            if rebuilt != served {
-                served = rebuilt;
+            if served.iter().any(|it| {
+                as_served(it, catalog, timeline)
+                    .is_some_and(|now| now.managed().is_some_and(|now| now.url() != it.url()))
+            }) {
                 continue;
             }
             let mut moment = moment?;
@@ -103,6 +114,9 @@ impl Scripts {
             clock.sleep(REBUILD_INTERVAL).await;
         };
         let warning = disagreement(&served, &moment.behind, settings.timeout);
+        let fault = faults.into_iter().next();
+        // A table that has stopped is the cause for which others are behind.
+        let warning = warning.map(|warning| fault.clone().unwrap_or(warning));
         if let Some(warning) = warning.as_ref().filter(|_| settings.fails_if_behind) {
             return Err(view_behind(warning));
         }
@@ -114,7 +128,48 @@ impl Scripts {
         let warning = warning.map(|warning| {
             format!("{warning}; the statement reads the newest rows, which may disagree with other tables and views")
         });
-        Ok(Read { snapshots: snapshots.collect(), warning })
+        Ok(Read { snapshots: snapshots.collect(), warning: warning.or(fault) })
+    }
+
+    /// Returns the relations that are served in the place of these, and the warnings about the tables of
+    /// sources among them.
+    async fn served_now(
+        &self,
+        timeline: &Timeline,
+        relations: &[Arc<Definition>],
+    ) -> Result<(Vec<Arc<Definition>>, Vec<String>)> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let (mut served, mut faults) = (Vec::with_capacity(relations.len()), Vec::new());
+        for planned in relations {
+            let Some(table) = as_served(planned, catalog, timeline) else {
+                served.push(Arc::clone(planned));
+                continue;
+            };
+            hand_over(timeline, table).await?;
+            if let Some(fault) = self.sources.fault_of(table) {
+                let message = format!("table '{}' {fault}", table.name);
+                if table.generation().is_some_and(|id| id.number == 0) {
+                    return Err(Error::Invalid(message));
+                }
+                faults.push(message);
+            }
+            let is_moved = table.options.get("path").is_some_and(|path| path != planned.url());
+            let now =
+                is_moved.then(|| table.managed()).flatten().unwrap_or_else(|| Arc::clone(planned));
+            let is_lost = |field: &&FieldRef| {
+                let own = now.schema.field_with_name(field.name());
+                field.name() != "_row_id"
+                    && !own.is_ok_and(|it| it.data_type() == field.data_type())
+            };
+            if let Some(lost) = planned.schema.fields().iter().filter(|_| is_moved).find(is_lost) {
+                let (name, column) = (&table.name, lost.name());
+                return Err(Error::Invalid(format!(
+                    "column '{column}' of '{name}' has changed since the statement began; run it again"
+                )));
+            }
+            served.push(now);
+        }
+        Ok((served, faults))
     }
 
     /// Waits for the views of release 0.2 that are moving to the timeline. Returns those that still are.
@@ -128,7 +183,9 @@ impl Scripts {
         while views().next().is_some() {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let moving = views().filter(|view| {
-                self.is_moving(&view.name, catalog, timeline) && as_served(view, catalog) == **view
+                let path = as_served(view, catalog, timeline).and_then(|it| it.options.get("path"));
+                self.is_moving(&view.name, catalog, timeline)
+                    && path.is_none_or(|it| it == view.url())
             });
             let behind =
                 |view: &Arc<Definition>| Behind { url: view.url().to_owned(), is_blocked: false };
@@ -284,7 +341,9 @@ impl ScriptRun {
         let fails_if_behind = std::mem::replace(&mut reader.settings.fails_if_behind, false);
         (reader.settings.is_strict, reader.settings.timeout) = (false, FLUSH_INTERVAL);
         let (floor, catalog) = (reader.floor.get(), scripts.planner.catalog.snapshot().await?);
-        let served = catalog.catalog.materialized_views().filter(|(_, it)| it.served.is_some());
+        let served = catalog.catalog.materialized_views().filter(|(view, it)| {
+            it.served.is_some() && view.draft().is_none_or(|it| !it.is_transient)
+        });
         let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
         let waits = names.iter().map(|name| scripts.await_view(&timeline, name, floor, &reader));
         for warning in try_join_all(waits).await?.into_iter().flatten() {
@@ -326,15 +385,25 @@ impl Scripts {
     }
 }
 
-/// Returns the build of a view that is served now. Any other relation is returned as it is.
-fn as_served(relation: &Arc<Definition>, catalog: &Catalog) -> Arc<Definition> {
-    let is_replaced = |view: &&Arc<TableDefinition>| {
-        let (build, url) = (relation.url().rsplit('/').next().unwrap_or_default(), relation.url());
-        view.view_id().is_some_and(|id| build.rsplit_once('-').is_some_and(|(own, _)| own == id))
-            && view.options.get("path").is_some_and(|path| path != url)
+/// Returns the present definition of a view or of a table of a source, whose rows may be in another
+/// directory by now.
+fn as_served<'a>(
+    relation: &Definition,
+    catalog: &'a Catalog,
+    timeline: &Timeline,
+) -> Option<&'a Arc<TableDefinition>> {
+    let (url, table) = (relation.url(), catalog.exact_table(&relation.name)?);
+    let path = table
+        .options
+        .get("path")
+        .filter(|_| table.is_materialized_view() || table.generation().is_some())?;
+    // The number of a build or a generation ends the name of its directory.
+    let object = |url: &str| url.rsplit_once('-').map(|(object, _)| object.to_owned());
+    let is_successor = || {
+        table.predecessor().is_some_and(|it| it == url)
+            || timeline.current(url).is_some_and(|it| it.url() == path)
     };
-    let view = catalog.exact_table(&relation.name).filter(is_replaced);
-    view.and_then(|view| view.managed()).unwrap_or_else(|| Arc::clone(relation))
+    (path == url || object(path) == object(url) || is_successor()).then_some(table)
 }
 
 /// Returns the error of a statement that must not read a view which is behind.

@@ -16,6 +16,7 @@ use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
+use super::pipeline;
 use crate::batch::BatchStep;
 use crate::events::{Events, Stop, send, show};
 use crate::limits::Permit;
@@ -57,6 +58,7 @@ impl ScriptRun {
                 | Step::ShowMembers
                 | Step::User(_)
                 | Step::Batch { .. } => true,
+                Step::Pipeline(step) => pipeline::columns_of(step).is_some(),
                 Step::Job(plan) => !is_durable(plan),
             }
     }
@@ -88,6 +90,7 @@ impl ScriptRun {
                 self.waiting(timeout, events, self.await_rebuild(&step, events).boxed()).await
             }
             Step::View(step) => self.view_step(&step, timeout, events).boxed().await,
+            Step::Pipeline(step) => self.pipeline_step(step, timeout, events).boxed().await,
             Step::Subscribe(it) => self.subscribe(*it, timeout, zone, events).boxed().await,
             Step::ShowJobs => {
                 let rows = show_jobs::rows(&self.scripts.jobs.list())?;

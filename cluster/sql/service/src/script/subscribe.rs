@@ -57,6 +57,14 @@ impl Scripts {
         }
         // The view may have been rebuilt meanwhile.
         if let Some(served) = read.snapshots.into_values().next() {
+            let columns =
+                served.relation.schema.fields().iter().zip(subscriber.relation.schema.fields());
+            if columns
+                .take(subscriber.subscription.view.columns.len())
+                .any(|(new, old)| new.name() != old.name())
+            {
+                return Err(subscriber.ended("it has been replaced"));
+            }
             subscriber.relation = served.relation;
         }
         // The job of a view that release 0.2 has built commits under this lock. The timeline computes
@@ -71,6 +79,6 @@ impl Scripts {
         };
         drop(locks);
         reader.floor.raise(snapshot.changed);
-        subscriber.follow((snapshot, follower), checkpoint, catalog).await
+        subscriber.follow(&timeline, (snapshot, follower), checkpoint, catalog).await
     }
 }

@@ -45,6 +45,11 @@ impl Snapshot {
         self.dropped.contains(name) && self.lacks(name)
     }
 
+    /// Returns whether a statement has recently dropped a shared source.
+    pub(crate) fn has_dropped_a_source(&self) -> bool {
+        self.dropped.has_source()
+    }
+
     /// Returns whether no definition, readable or not, has the view with this id or the log with this
     /// URL.
     pub(crate) fn lacks(&self, name: &str) -> bool {

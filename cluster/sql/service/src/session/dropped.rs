@@ -1,4 +1,4 @@
-//! The list of the views and logs that statements have dropped.
+//! The list of the views, logs and sources that statements have dropped.
 //!
 //! The leader deletes their files in the background. It must not conclude from the catalog alone that
 //! they were dropped, because a catalog may also be damaged, incomplete or restored from an old copy.
@@ -43,6 +43,11 @@ impl Dropped {
 
     pub(super) fn contains(&self, name: &str) -> bool {
         self.names.iter().any(|known| known == name)
+    }
+
+    /// Returns whether it has the id of a source, which alone consists of hexadecimal digits.
+    pub(super) fn has_source(&self) -> bool {
+        self.names.iter().any(|name| name.bytes().all(|byte| byte.is_ascii_hexdigit()))
     }
 
     /// Adds what a change of the catalog drops, and stores the list. This precedes the change. If that
@@ -99,5 +104,7 @@ pub(super) fn names_in<'a>(
         .flat_map(|definition| definition.sql.split('\''))
         .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
     let views = tables.iter().filter_map(|table| table.view_id());
-    logs.chain(unreadable_views).chain(views).map(str::to_owned).collect()
+    let sources = tables.iter().filter_map(|table| table.generation()).filter(|id| id.table == 0);
+    let sources = sources.map(|id| id.source);
+    logs.chain(unreadable_views).chain(views).map(str::to_owned).chain(sources).collect()
 }

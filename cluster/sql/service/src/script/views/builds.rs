@@ -1,6 +1,6 @@
 //! What the leader knows of each build, and wakes its reconciler when the catalog changes for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -27,6 +27,8 @@ pub(crate) struct Views {
     /// Held while a build of release 0.2 moves to the timeline, and whether none is left.
     pub(super) moving: tokio::sync::Mutex<()>,
     pub(super) have_moved: AtomicBool,
+    /// The ids of the drafts whose statements are running.
+    pub(super) drafting: Mutex<BTreeSet<String>>,
     /// Cancelled when the master stops leading.
     pub(crate) stopped: CancellationToken,
 }
@@ -56,7 +58,7 @@ pub(super) struct Build {
 /// The facts about a build that nobody waits for.
 #[derive(Default)]
 pub(super) struct Notes {
-    /// The definitions of its view and of the followed tables, as its reconciler last saw them.
+    /// The definitions of its view and of its inputs, as its reconciler last saw them.
     seen: Vec<Arc<TableDefinition>>,
     /// How current an earlier job has left its rows.
     freshness: Freshness,
@@ -208,8 +210,8 @@ impl Index {
             lock(&build.notes).seen.clear();
             return if self.snapshot.has_dropped(id) { Role::Dropped } else { Role::Orphaned };
         };
-        let followed = record.followed.iter().filter_map(|name| catalog.exact_table(name));
-        lock(&build.notes).seen = followed.chain([view]).cloned().collect();
+        let inputs = record.inputs().iter().filter_map(|name| catalog.exact_table(name));
+        lock(&build.notes).seen = inputs.chain([view]).cloned().collect();
         if record.build_name(record.build) == build.name {
             Role::Newest(Arc::clone(view), Box::new(record))
         } else if record.served.is_some_and(|served| record.build_name(served) == build.name) {

@@ -9,6 +9,7 @@ use rainstorm_engine::graph::ScanRequest;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::Manifest;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_timeline::Timeline;
 
 /// The followed tables of a build.
 pub(super) struct Inputs {
@@ -58,10 +59,24 @@ impl Inputs {
         Ok(removals)
     }
 
-    /// Returns a table that is now in another directory, as a view is after it has been rebuilt.
-    pub(super) fn moved(&self, now: &[Arc<TableDefinition>]) -> Option<&str> {
-        let mut pairs = self.tables.iter().zip(now);
-        let moved = pairs.find(|(then, now)| then.options.get("path") != now.options.get("path"));
+    /// Returns a table that is now in another directory, unless the build continues with the difference.
+    /// A view does that after a replacement, and is rebuilt with its inputs. A sink always continues.
+    pub(super) fn moved(
+        &self,
+        now: &[Arc<TableDefinition>],
+        timeline: Option<&Timeline>,
+        is_sink: bool,
+    ) -> Option<&str> {
+        let continues = |then: &Arc<TableDefinition>, now: &TableDefinition| {
+            let (before, after) = (then.options.get("path"), now.options.get("path"));
+            let successor = || timeline?.current(before?);
+            let is_rebuilt = now.view_id().is_some() && now.view_id() == then.view_id();
+            before == after
+                || (is_sink || !is_rebuilt)
+                    && !self.polled.iter().any(|polled| Arc::ptr_eq(polled, then))
+                    && successor().is_some_and(|it| Some(it.url()) == after.map(String::as_str))
+        };
+        let moved = self.tables.iter().zip(now).find(|(then, now)| !continues(then, now));
         moved.map(|(table, _)| table.name.as_str())
     }
 

@@ -5,6 +5,7 @@
 //! nothing half done.
 //!
 //! - `steps`: the statements, which wait for the reconcilers
+//! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
 //! - `reconciler`, `retry`: the task of one build, and its pauses after failures
@@ -17,11 +18,14 @@
 
 mod backlog;
 mod builds;
+mod diff;
+mod drafts;
 mod inputs;
 mod moving;
 mod origins;
 mod reconciler;
 mod retry;
+mod seed;
 pub(crate) mod status;
 mod steps;
 mod stored;
@@ -42,13 +46,14 @@ use rainstorm_planner::prepared::literal_variables;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_timeline::{Definition, Timeline};
 use tokio::sync::MutexGuard;
 
 pub(crate) use self::builds::Views;
-use self::builds::{Build, Index};
+use self::builds::{Build, Index, url_of};
 use self::reconciler::{ERROR_PAUSE, Reconciler};
 use super::Scripts;
-use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
+use crate::planning::{SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 
 impl Scripts {
     /// Starts a build's reconciler unless it is running.
@@ -66,6 +71,7 @@ impl Scripts {
     /// Gives the views of the catalog their reconcilers, from now on.
     pub(super) fn reconcile_views(self: &Arc<Self>) {
         if !self.views.is_watching.swap(true, Ordering::AcqRel) {
+            self.mirror_sources();
             let follow = Box::pin(Arc::clone(self).follow_catalog());
             tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(follow));
         }
@@ -138,6 +144,7 @@ impl Scripts {
         (name, id): (&str, &str),
         change: impl Fn(&mut Materialization),
     ) -> Result<Materialization> {
+        let timeline = self.runner.timeline().if_open();
         loop {
             let base = self.planner.catalog.snapshot().await?;
             let table = base.catalog.exact_table(name).ok_or_else(|| dropped(name))?;
@@ -145,7 +152,12 @@ impl Scripts {
             let before = before.ok_or_else(|| dropped(name))?;
             let (mut record, mut catalog) = (before.clone(), base.catalog.clone());
             change(&mut record);
-            catalog.put_relation(Relation::Table(Arc::new(table.with_materialization(&record))));
+            let mut changed = table.with_materialization(&record);
+            let served = before.served.map(|served| url_of(&before.build_name(served)));
+            if served.zip(timeline.as_ref()).is_some_and(|(url, timeline)| timeline.is_view(&url)) {
+                changed.succeed(table);
+            }
+            catalog.put_relation(Relation::Table(Arc::new(changed)));
             // The commit is never interrupted: the cached catalog must match the stored one.
             let planner = Arc::clone(&self.planner);
             let commit = async move { planner.catalog.commit(&base, &catalog).await };
@@ -170,8 +182,11 @@ pub(crate) fn job_of(
     let (definitions, text) = job(record, view, catalog, removals);
     let markers = [Some(VIEW_VARIABLE), is_ticked.then_some(TICKED_VARIABLE)].into_iter().flatten();
     let markers = markers.map(|marker| (marker.to_owned(), view.name.clone()));
+    let sink = view.is_sink().then(|| relation_of_newest(view, record)).flatten();
+    let sink =
+        sink.map(|relation| (SINK_VARIABLE.to_owned(), serde_json::json!(relation).to_string()));
     let request = ExecuteRequest {
-        variables: literal_variables(&text).into_iter().chain(markers).collect(),
+        variables: literal_variables(&text).into_iter().chain(markers).chain(sink).collect(),
         text,
         settings: record.settings.clone().into_iter().collect(),
         job_name: record.build_name(record.build),
@@ -180,6 +195,22 @@ pub(crate) fn job_of(
         ..ExecuteRequest::default()
     };
     (definitions, request)
+}
+
+/// Returns the relation that the newest build of a view writes.
+fn relation_of_newest(view: &TableDefinition, record: &Materialization) -> Option<Arc<Definition>> {
+    let mut served = record.clone();
+    served.served = Some(record.build);
+    view.with_materialization(&served).managed()
+}
+
+/// Gives the views and subscribers of the relation that a table has replaced to that table. The catalog
+/// changes first, so whoever sees the new definition calls this before relying on it.
+pub(crate) async fn hand_over(timeline: &Timeline, table: &TableDefinition) -> Result<()> {
+    match table.predecessor().zip(table.options.get("path")) {
+        Some((predecessor, url)) => timeline.succeed(&predecessor, url).await,
+        None => Ok(()),
+    }
 }
 
 /// Returns the tables that a step scans.

@@ -35,7 +35,7 @@ pub(super) struct Origins(BTreeMap<String, BTreeMap<String, u64>>);
 impl Origins {
     /// Reads the origins of a submitted build. If they are unknown, as for a build of release 0.2.0,
     /// it counts as having read each log from offset 0.
-    fn of(request: &ExecuteRequest) -> Self {
+    pub(super) fn of(request: &ExecuteRequest) -> Self {
         #[derive(Deserialize)]
         struct Stored {
             offsets: Origins,
@@ -76,6 +76,43 @@ impl Origins {
             (former, splits)
         });
         Self(renamed.collect())
+    }
+
+    /// Returns the origins of a draft, whose own would be `later`. It inherits these for the tables that it
+    /// does not read again. `former_name` gives the name that a table has here.
+    ///
+    /// # Errors
+    /// The first table of which the draft would miss rows, with a description of those.
+    pub(super) fn inherited_by(
+        &self,
+        mut later: Self,
+        is_read_again: impl Fn(&str) -> bool,
+        former_name: impl Fn(&str) -> String,
+    ) -> Result<Self, (String, String)> {
+        for (table, splits) in &mut later.0 {
+            let own = Self([(table.clone(), splits.clone())].into());
+            let former = Some(former_name(table)).filter(|name| self.0.contains_key(name));
+            let known = self.0.get_key_value(&former.unwrap_or_else(|| table.clone()));
+            let known = Self(
+                known.map(|(name, splits)| (name.clone(), splits.clone())).into_iter().collect(),
+            );
+            let mut known = known.named_as_in(&own, |_| table.clone());
+            if !is_read_again(table) {
+                *splits = known.0.remove(table).unwrap_or_default();
+            } else if let Some(lost) = known.missed_by(&own) {
+                return Err((table.clone(), lost));
+            }
+        }
+        Ok(later)
+    }
+
+    /// Removes the tables that fail a test, and returns them.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) -> Self {
+        Self(self.0.extract_if(.., |table, _| !is_kept(table)).collect())
+    }
+
+    pub(super) fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
     }
 
     /// Describes the rows that a build with these origins has, and a `later` one would miss.
@@ -172,7 +209,7 @@ impl Scripts {
         if !definitions.relations().any(has_no_files) {
             return Ok(origins);
         }
-        let planned = match Box::pin(self.planner.plan_with(&definitions, &request)).await {
+        let planned = match Box::pin(self.planner.plan_with(&definitions, &request, None)).await {
             Ok(planned) => planned,
             Err(Stop::Failed(failed)) => return Err(Error::Invalid(failed.message)),
             Err(Stop::Cancelled(_) | Stop::Disconnected) => return Err(Error::Cancelled),
@@ -237,7 +274,7 @@ impl Scripts {
         removal.warnings = self.warnings_about_jobs(removal, catalog);
         let timeline = self.runner.timeline().timeline().await?;
         let views: Vec<_> = catalog.materialized_views().collect();
-        for (view, record) in views {
+        for (view, record) in views.into_iter().filter(|(view, _)| !view.is_sink()) {
             let url = url_of(&record.build_name(record.build));
             let is_ticked = timeline.as_ref().is_some_and(|timeline| timeline.is_view(&url));
             for name in &record.followed {
@@ -269,16 +306,22 @@ impl Scripts {
         let Some(refreshed) = &removal.view else { return warnings };
         for (view, _) in catalog.materialized_views() {
             if Lineage::of(catalog, &view.name).names().any(|name| name == refreshed) {
-                warnings.extend(self.running_followers(&view.options).into_iter().map(|job| {
-                    format!(
-                        "job {job} follows the former rows of materialized view '{}', and gets no \
-                         further changes; start it again from the beginning",
-                        view.name
-                    )
-                }));
+                warnings.extend(self.warnings_about_followers(view));
             }
         }
         warnings
+    }
+
+    /// Returns a warning for each job that follows the files of a view which is about to get others.
+    pub(super) fn warnings_about_followers(&self, view: &TableDefinition) -> Vec<String> {
+        let warning = |job| {
+            format!(
+                "job {job} follows the former rows of materialized view '{}', and gets no further \
+                 changes; start it again from the beginning",
+                view.name
+            )
+        };
+        self.running_followers(&view.options).into_iter().map(warning).collect()
     }
 
     /// Returns whether a view cannot follow what a step has done to its table.
@@ -307,7 +350,8 @@ impl Scripts {
                 changed.push((follower.table, Some(follower.view)));
             }
         }
-        let mut views: Vec<_> = catalog.materialized_views().collect();
+        let mut views: Vec<_> =
+            catalog.materialized_views().filter(|(it, _)| !it.is_sink()).collect();
         while let Some((input, only)) = changed.pop() {
             let followers = views.extract_if(.., |(view, record)| {
                 record.followed.contains(&input) && only.as_ref().is_none_or(|it| *it == view.name)

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::backlog::Backlog;
 use super::builds::{Build, Failed, Report, Role};
+use super::hand_over;
 use super::inputs::{Inputs, followed};
 use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
 use super::origins::not_rebuilt;
@@ -27,6 +28,8 @@ use crate::script::Scripts;
 
 /// The pause after a step that has failed.
 pub(super) const ERROR_PAUSE: Duration = Duration::from_secs(1);
+/// How often a replaced build looks whether its readers have left it.
+const READERS_PAUSE: Duration = Duration::from_millis(500);
 /// How long the files of a replaced build stay for running queries.
 const GRACE_PERIOD: Duration = Duration::from_mins(10);
 
@@ -53,6 +56,8 @@ pub(super) struct Reconciler {
     job: Option<(Arc<Job>, Timestamp)>,
     /// `None` until the build's submission has been read or written under this leader.
     inputs: Option<Inputs>,
+    /// The definitions with which its job was last compared.
+    configured: Vec<Arc<TableDefinition>>,
     backlog: Backlog,
     /// The last checkpoint that had not caught up.
     checked: u64,
@@ -70,6 +75,7 @@ impl Reconciler {
             timeline: None,
             job: None,
             inputs: None,
+            configured: Vec::new(),
             backlog: Backlog::default(),
             checked: 0,
             retry: Retry::default(),
@@ -169,9 +175,18 @@ impl Reconciler {
             (Arc::clone(&index.snapshot), index.role_of(&self.build))
         };
         let now = self.scripts.node.clock.instant();
+        let role = self.after_handovers(role, &snapshot.catalog).await?;
+        let is_read = self.timeline.as_ref().is_some_and(|it| it.is_still_read(&self.build.url));
         let wait = match role {
+            Role::Newest(view, record) if self.scripts.is_abandoned(&view, &record) => {
+                self.scripts.discard_draft(&record.id).await.map(|()| Wait::Catalog)?
+            }
             Role::Newest(view, record) if !record.is_suspended => {
+                self.reconfigure(&view, &record, &snapshot.catalog).await?;
                 self.maintain(&view, &record, &snapshot.catalog).await?
+            }
+            Role::Replaced if is_read => {
+                self.suspend().await.map(|_| Wait::Until(now + READERS_PAUSE))?
             }
             Role::Newest(..) | Role::Served => self.suspend().await?,
             Role::Orphaned => {
@@ -196,6 +211,55 @@ impl Reconciler {
         Ok(ControlFlow::Continue(wait))
     }
 
+    /// Completes the replacements that concern the build. Returns its role after them.
+    async fn after_handovers(&self, role: Role, catalog: &Catalog) -> Result<Role> {
+        let Some(timeline) = &self.timeline else { return Ok(role) };
+        let url = &self.build.url;
+        let tables: Vec<_> = match &role {
+            Role::Newest(view, record) => record
+                .followed
+                .iter()
+                .filter_map(|name| catalog.exact_table(name))
+                .chain([view])
+                .collect(),
+            Role::Replaced | Role::Dropped if !timeline.is_replaced(url) => {
+                catalog.tables().filter(|table| table.predecessor().as_ref() == Some(url)).collect()
+            }
+            _ => Vec::new(),
+        };
+        for table in tables {
+            hand_over(timeline, table).await?;
+        }
+        Ok(if matches!(role, Role::Dropped) && timeline.is_replaced(url) {
+            Role::Replaced
+        } else {
+            role
+        })
+    }
+
+    /// Stops the job if ALTER has changed its settings or its external tables. It then starts again from
+    /// its checkpoint.
+    async fn reconfigure(
+        &mut self,
+        view: &Arc<TableDefinition>,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<()> {
+        let inputs = record.inputs().iter().filter_map(|name| catalog.exact_table(name));
+        let definitions: Vec<_> = inputs.chain([view]).cloned().collect();
+        if definitions.iter().map(Arc::as_ptr).eq(self.configured.iter().map(Arc::as_ptr)) {
+            return Ok(());
+        }
+        if Box::pin(self.stored().reconfigure(view, record, catalog)).await? {
+            self.job = None;
+            if matches!(self.build.report(), Report::Failed(_) | Report::Complete) {
+                self.report(Report::Active);
+            }
+        }
+        self.configured = definitions;
+        Ok(())
+    }
+
     async fn maintain(
         &mut self,
         view: &TableDefinition,
@@ -207,7 +271,7 @@ impl Reconciler {
             return Ok(Wait::Catalog);
         }
         let tables = followed(record, catalog)?;
-        if let Some(cause) = self.lost_input(&tables) {
+        if let Some(cause) = self.lost_input(view, &tables) {
             return self.rebuild(view, record, catalog, &cause).await;
         }
         match (self.job.as_ref().map(|(job, _)| Arc::clone(job)), &report) {
@@ -223,7 +287,7 @@ impl Reconciler {
         }
         let stored = self.stored().record().await?;
         let cause = self.cause_of_rebuild(view, record, &stored).await?;
-        if let Some(cause) = self.lost_input(&tables).or(cause) {
+        if let Some(cause) = self.lost_input(view, &tables).or(cause) {
             return self.rebuild(view, record, catalog, &cause).await;
         }
         if stored.last_run.as_ref().is_some_and(|run| !run.finished.is_empty()) {
@@ -249,8 +313,12 @@ impl Reconciler {
 
     /// Returns the cause for a rebuild if a followed view has been rebuilt, or the timeline lacks the
     /// changes of an input.
-    fn lost_input(&self, tables: &[Arc<TableDefinition>]) -> Option<String> {
-        let moved = self.inputs.as_ref()?.moved(tables);
+    fn lost_input(
+        &self,
+        view: &TableDefinition,
+        tables: &[Arc<TableDefinition>],
+    ) -> Option<String> {
+        let moved = self.inputs.as_ref()?.moved(tables, self.timeline.as_deref(), view.is_sink());
         let moved = moved.map(|table| format!("'{table}' has been rebuilt"));
         moved.or_else(|| self.timeline.as_ref()?.why_broken(&self.build.url))
     }
@@ -356,8 +424,13 @@ impl Reconciler {
         catalog: &Catalog,
         cause: &str,
     ) -> Result<Wait> {
-        if let Some(lost) = Box::pin(self.scripts.lost_history(view, record, catalog)).await? {
-            let why = not_rebuilt(&view.name, cause, &lost);
+        let why = if view.is_sink() && record.served.is_some() {
+            Some(format!("{cause}; to write all rows again, drop the sink and create it again"))
+        } else {
+            let lost = Box::pin(self.scripts.lost_history(view, record, catalog)).await?;
+            lost.map(|lost| not_rebuilt(&view.name, cause, &lost))
+        };
+        if let Some(why) = why {
             self.job = None;
             self.stored().stop().await?;
             tracing::warn!(view = view.name, cause = why, "a materialized view is stale");
@@ -394,6 +467,12 @@ impl Reconciler {
             self.inputs =
                 Some(Inputs::new(&view.record_of_job(record, &bound), &bound, is_ticked)?);
         }
+        // Its source has failed if the new version of that input lacks one of the old rows.
+        let timeline = self.timeline.as_ref().filter(|_| self.job.is_some() && !view.is_sink());
+        if let Some(input) = timeline.and_then(|it| it.replaced_append_only_input(&self.build.url))
+        {
+            return Ok(Some(format!("rows of '{input}' have changed in its new version")));
+        }
         let Some(inputs) = &self.inputs else { return Ok(None) };
         let latest = self.stored().checkpoint(u64::MAX).await?;
         let lost = inputs.lost(latest.as_ref(), &self.scripts.node.connectors).await?;
@@ -429,8 +508,10 @@ impl Reconciler {
     }
 }
 
-/// Returns whether a table is a view that has no rows yet, or is about to get others.
+/// Returns whether a view or a table of a source has no rows yet, or a view is about to get others.
 fn is_being_built(table: &TableDefinition) -> bool {
     let record = table.materialization();
-    record.is_some_and(|it| it.served.is_none_or(|served| served != it.build && !it.is_suspended))
+    table.generation().is_some_and(|id| id.number == 0)
+        || record
+            .is_some_and(|it| it.served.is_none_or(|served| served != it.build && !it.is_suspended))
 }

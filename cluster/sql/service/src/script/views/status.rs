@@ -1,8 +1,12 @@
 //! The state of each materialized view, for `rainstorm.materialized_views` and the metrics.
 
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::Result;
+use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Catalog, Materialization, Unreadable};
 use rainstorm_timeline::Timestamp;
@@ -91,13 +95,53 @@ impl Fault {
     }
 }
 
+/// The columns of SHOW SINKS.
+pub(in crate::script) fn sink_columns() -> SchemaRef {
+    let text = |name| Field::new(name, DataType::Utf8View, true);
+    let fields = ["name", "relation", "connector", "state"].map(text).into_iter();
+    let fields =
+        fields.chain([Field::new("lag_ms", DataType::Int64, true), text("job"), text("error")]);
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
 impl Scripts {
+    /// Returns the rows of SHOW SINKS, for the sinks with these ids.
+    pub(in crate::script) async fn sink_rows(&self, ids: &[String]) -> Result<RecordBatch> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let sinks: Vec<_> =
+            catalog.materialized_views().filter(|(_, it)| ids.contains(&it.id)).collect();
+        let (mut texts, mut lags) = (Vec::new(), Vec::new());
+        for (sink, record) in sinks {
+            let mut status = self.status_of(&sink.name, &record).await;
+            self.add_faults_of_inputs(&mut status, catalog).await;
+            lags.push(status.lag_ms(self.node.clock.now_ms()));
+            let ViewStatus { name, state, job_id, error, .. } = status;
+            let input = sink.sink_input().map(|sql| sql.replace('`', ""));
+            texts.push([
+                Some(name),
+                input,
+                sink.sink_connector(),
+                Some(state.to_owned()),
+                Some(job_id),
+                error,
+            ]);
+        }
+        let column = |index: usize| {
+            Arc::new(texts.iter().map(|row| row[index].clone()).collect::<StringViewArray>())
+                as ArrayRef
+        };
+        let mut columns: Vec<_> = (0..6).map(column).collect();
+        columns.insert(4, Arc::new(Int64Array::from(lags)));
+        RecordBatch::try_new(sink_columns(), columns)
+            .map_err(|error| Error::compute("list sinks", error))
+    }
+
     /// Describes the materialized views, sorted by name.
     pub(crate) async fn view_statuses(&self) -> Result<Vec<ViewStatus>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let unreadable = catalog.unreadable().filter(|it| it.is_materialized_view());
         let mut statuses: Vec<_> = unreadable.map(ViewStatus::of_unreadable).collect();
-        let views: Vec<_> = catalog.materialized_views().collect();
+        let views: Vec<_> = catalog.materialized_views().filter(|(it, _)| !it.is_sink()).collect();
         for (view, record) in views {
             let mut status = self.status_of(&view.name, &record).await;
             self.add_faults_of_inputs(&mut status, catalog).await;
@@ -131,7 +175,11 @@ impl Scripts {
     /// Makes a view no more current than the views that it depends on, if those do not follow their
     /// input. Its own job cannot tell that from a quiet input.
     async fn add_faults_of_inputs(&self, status: &mut ViewStatus, catalog: &Catalog) {
-        for (name, record) in Lineage::of(catalog, &status.name).inputs() {
+        let lineage = Lineage::of(catalog, &status.name);
+        if let Some((table, fault)) = self.fault_of_sources(&lineage, catalog) {
+            status.error.get_or_insert(format!("it depends on table '{table}', which {fault}"));
+        }
+        for (name, record) in lineage.inputs() {
             let fault = self.fault_of(record);
             if fault.is_none() && !self.is_restarting(record) {
                 continue;

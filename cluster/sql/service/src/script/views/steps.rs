@@ -74,7 +74,11 @@ impl ScriptRun {
 }
 
 impl Scripts {
-    async fn apply(self: &Arc<Self>, step: &ViewStep, events: &Events) -> Result<(), Stop> {
+    pub(super) async fn apply(
+        self: &Arc<Self>,
+        step: &ViewStep,
+        events: &Events,
+    ) -> Result<(), Stop> {
         let change = |record: &mut Materialization| {
             record.is_suspended = step.action == ViewAction::Suspend;
             if let ViewAction::Build(build) = step.action {
@@ -117,7 +121,9 @@ impl Scripts {
         notices: &mut Notices,
         events: &Events,
     ) -> Result<(), Stop> {
-        let lineage = Lineage::of(&self.planner.catalog.snapshot().await?.catalog, view);
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let lineage = Lineage::of(catalog, view);
+        let kind = catalog.exact_table(view).map_or("materialized view", |it| it.kind_of_view());
         let job = build.job();
         if let Some(job) = &job {
             job.take_input_warnings(job.state() == JobState::Finished);
@@ -131,13 +137,17 @@ impl Scripts {
                 lock(&build.notes).retried_error.as_ref().map(|it| format!("waiting: {it}"))
             })
             .or_else(|| {
+                let (table, fault) = self.fault_of_sources(&lineage, catalog)?;
+                Some(format!("waiting for table '{table}', which {fault}"))
+            })
+            .or_else(|| {
                 lineage.inputs().iter().find_map(|(name, record)| {
                     let fault = self.fault_of(record)?.predicate();
                     Some(format!("waiting for view '{name}', which {fault}"))
                 })
             });
         if let Some(reason) = notices.due_wait(reason, self.node.clock.instant()) {
-            send(events, Event::Warning(format!("materialized view '{view}' is {reason}"))).await?;
+            send(events, Event::Warning(format!("{kind} '{view}' is {reason}"))).await?;
         }
         Ok(())
     }
@@ -159,13 +169,14 @@ impl Scripts {
 
     async fn has_acted(&self, step: &ViewStep, number: u64, build: &Build) -> Result<bool> {
         let (snapshot, name) = (self.planner.catalog.snapshot().await?, &step.name);
-        let record = snapshot.catalog.exact_table(name).and_then(|it| it.materialization());
+        let table = snapshot.catalog.exact_table(name);
+        let (kind, record) =
+            (table.map_or("", |it| it.kind_of_view()), table.and_then(|it| it.materialization()));
         let record = record.filter(|it| it.id == step.id).ok_or_else(|| dropped(name))?;
         let is_overtaken =
             record.build != number || record.is_suspended != (step.action == ViewAction::Suspend);
-        let failed = |why: &str| {
-            Err(Error::Invalid(format!("cannot build materialized view '{name}': {why}")))
-        };
+        let failed =
+            |why: &str| Err(Error::Invalid(format!("cannot build {kind} '{name}': {why}")));
         match (step.action, &build.report()) {
             (ViewAction::Build(wanted), _) if record.served == Some(wanted) => Ok(true),
             (ViewAction::Build(wanted), _) if is_overtaken || wanted != number => failed(
@@ -182,7 +193,7 @@ impl Scripts {
     }
 
     /// Waits until all builds of a dropped view are gone.
-    async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
+    pub(super) async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
         let mut builds = self.views.builds_of(id);
         for directory in ["jobs", Materialization::DIRECTORY] {
             let listed = self.node.files.list_with_delimiter(Some(&Path::from(directory))).await;

@@ -1,5 +1,6 @@
 //! Submits, resumes, stops and removes the job of a build, and deletes its rows.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +15,19 @@ use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
 use rainstorm_jobs::{Manifest, Message};
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
 use super::builds::{Build, Report};
 use super::inputs::Inputs;
 use super::job_of;
+use crate::planning::VIEW_VARIABLE;
 use crate::script::Scripts;
 use crate::script::resume::resume;
 use crate::upgrade;
 
+/// The settings that ALTER MATERIALIZED VIEW changes.
+const ALTERABLE: [&str; 2] = ["execution.checkpointing.interval", "parallelism.default"];
 /// How long a stopped job may take to release its name.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new build waits for the release of the leases of earlier builds.
@@ -64,15 +69,32 @@ impl<'a> StoredBuild<'a> {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<Inputs> {
-        let (scripts, is_ticked) = (self.scripts, self.timeline.is_some());
-        let inputs = Inputs::new(record, catalog, is_ticked)?;
-        let removals = inputs.removals(&scripts.node.connectors).await?;
-        let (definitions, mut request) = job_of(view, record, catalog, &removals, is_ticked);
+        let (definitions, mut request) = self.new_job(view, record, catalog).await?;
         self.release_earlier_builds(record).await?;
         // The job reports a log that cannot be reached. Without origins, a rebuild is refused more
         // often than necessary.
-        let origins = Box::pin(scripts.origins(view, record, catalog)).await;
+        let origins = Box::pin(self.scripts.origins(view, record, catalog)).await;
         origins.unwrap_or_default().record_in(&mut request);
+        self.store(&definitions, request).await?;
+        Inputs::new(record, &definitions, self.timeline.is_some())
+    }
+
+    /// Returns the definitions and the request of a new build's job.
+    pub(super) async fn new_job(
+        self,
+        view: &TableDefinition,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<(Catalog, ExecuteRequest)> {
+        let is_ticked = self.timeline.is_some();
+        let removals = Inputs::new(record, catalog, is_ticked)?
+            .removals(&self.scripts.node.connectors)
+            .await?;
+        Ok(job_of(view, record, catalog, &removals, is_ticked))
+    }
+
+    /// Stores the submission of its job, unless it has one.
+    pub(super) async fn store(self, definitions: &Catalog, request: ExecuteRequest) -> Result<()> {
         let (id, desired_state) = (unique_id().to_string(), DesiredState::Running);
         let new = Submission { id, desired_state, request, abandoned_checkpoints: [].into() };
         let submit = |stored: &mut JobRecord| {
@@ -82,8 +104,44 @@ impl<'a> StoredBuild<'a> {
                 stored.set_definitions(Definitions { catalog, ..Definitions::default() });
             }
         };
-        scripts.node.job_records().update(&self.build.name, submit).await?;
-        Inputs::new(record, &definitions, is_ticked)
+        self.scripts.node.job_records().update(&self.build.name, submit).await.map(drop)
+    }
+
+    /// Gives a submitted job the settings and the external tables that the catalog has now. Returns whether
+    /// they have changed, and the job has been stopped for that.
+    pub(super) async fn reconfigure(
+        self,
+        view: &TableDefinition,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<bool> {
+        let (Scripts { jobs, node, planner, .. }, name) = (&**self.scripts, &self.build.name);
+        let stored = self.record().await?;
+        let submission = stored
+            .submission
+            .as_ref()
+            .filter(|it| it.request.variables.contains_key(VIEW_VARIABLE));
+        let Some(submission) = submission else { return Ok(false) };
+        let bound = planner.catalog.parse(stored.definitions().catalog.clone()).await?;
+        let (wanted, request) = job_of(view, record, catalog, &BTreeMap::new(), true);
+        let updated = view.updated_job(record, &bound, &wanted).map(|updated| updated.to_script());
+        let is_altered = |key| request.settings.get(key) != submission.request.settings.get(key);
+        if updated.is_none() && !ALTERABLE.into_iter().any(is_altered) {
+            return Ok(false);
+        }
+        self.stop().await?;
+        // The last script writes the record until it releases the name.
+        let _claim = jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?;
+        let update = |stored: &mut JobRecord| {
+            stored
+                .submission
+                .iter_mut()
+                .for_each(|it| it.request.settings.clone_from(&request.settings));
+            if let Some(catalog) = updated.clone() {
+                stored.set_definitions(Definitions { catalog, ..stored.definitions().clone() });
+            }
+        };
+        node.job_records().update(name, update).await.map(|()| true)
     }
 
     /// Releases what the earlier builds of the view hold in other systems, once they have stopped.

@@ -21,6 +21,7 @@ use super::origins::Removal;
 use super::sources_of;
 use super::status::Fault;
 use crate::events::{Events, Stop, send};
+use crate::script::sources::SourceFault;
 use crate::script::{ScriptRun, Scripts};
 
 /// How long beyond its freshness the job of a view may be restarting before readers are warned.
@@ -104,8 +105,15 @@ impl Reads {
 impl Scripts {
     /// Returns the warning for a reader of a view whose rows are out of date, or were computed with
     /// faults that have been corrected since.
-    pub(in crate::script) async fn staleness(&self, Lineage(views): &Lineage) -> Option<String> {
+    pub(in crate::script) async fn staleness(&self, lineage: &Lineage) -> Option<String> {
+        let Lineage(views) = lineage;
         let (read, _) = views.first()?;
+        let catalog = &self.planner.catalog.snapshot().await.ok()?.catalog;
+        if let Some((table, fault)) = self.fault_of_sources(lineage, catalog) {
+            return Some(format!(
+                "the rows of materialized view '{read}' may be out of date: it depends on table '{table}', which {fault}"
+            ));
+        }
         for (name, record) in views {
             let fault = self.fault_of(record);
             if fault.is_none() && !self.is_restarting(record) {
@@ -138,6 +146,18 @@ impl Scripts {
         ))
     }
 
+    /// Returns a table of a source that one of these views reads and that is not kept current, with the cause.
+    pub(in crate::script) fn fault_of_sources(
+        &self,
+        Lineage(views): &Lineage,
+        catalog: &Catalog,
+    ) -> Option<(String, SourceFault)> {
+        let mut tables = views.iter().flat_map(|(_, record)| &record.followed);
+        tables.find_map(|name| {
+            Some((name.clone(), self.sources.fault_of(catalog.exact_table(name)?)?))
+        })
+    }
+
     /// Returns whether a view or one of its inputs is suspended, stale or failed, so that it is of no
     /// use to wait until it reaches `floor`. If a write up to then may have removed the cause of a
     /// failure, the failed view is retried at once instead.
@@ -147,8 +167,11 @@ impl Scripts {
         catalog: &Catalog,
         floor: Timestamp,
     ) -> bool {
-        let Lineage(views) = Lineage::of(catalog, view);
-        views.is_empty() || views.iter().any(|(_, record)| self.is_stuck(record, floor))
+        let lineage = Lineage::of(catalog, view);
+        let (fault, Lineage(views)) = (self.fault_of_sources(&lineage, catalog), lineage);
+        matches!(fault, Some((_, SourceFault::Stopped(_))))
+            || views.is_empty()
+            || views.iter().any(|(_, record)| self.is_stuck(record, floor))
     }
 
     fn is_stuck(&self, record: &Materialization, floor: Timestamp) -> bool {

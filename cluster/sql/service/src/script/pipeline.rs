@@ -1,0 +1,64 @@
+//! Dispatches the steps that change or describe running views, sinks and shared sources.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use futures::FutureExt as _;
+use rainstorm_engine::Error;
+use rainstorm_planner::script::PipelineStep;
+
+use super::ScriptRun;
+use super::sources::status::source_columns;
+use super::views::status::sink_columns;
+use crate::events::{Events, Stop, show};
+
+/// Returns the columns of a step's result, if it has one. Any other step changes the catalog.
+pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
+    match step {
+        PipelineStep::Draft { explains: true, .. } => {
+            Some(Arc::new(Schema::new(vec![Field::new("plan", DataType::Utf8View, false)])))
+        }
+        PipelineStep::Diff { schema, .. } => Some(Arc::clone(schema)),
+        PipelineStep::ShowSinks(_) => Some(sink_columns()),
+        PipelineStep::ShowSources => Some(source_columns()),
+        PipelineStep::Draft { .. } | PipelineStep::Apply(_) | PipelineStep::Source { .. } => None,
+    }
+}
+
+impl ScriptRun {
+    pub(super) async fn pipeline_step(
+        &self,
+        step: PipelineStep,
+        timeout: Option<Duration>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let scripts = &self.scripts;
+        scripts.reconcile_views();
+        let work = match &step {
+            PipelineStep::Draft { draft, keeps_state, explains: true } => {
+                self.explain_draft(draft, *keeps_state, events).boxed()
+            }
+            PipelineStep::Draft { draft, keeps_state, .. } => {
+                self.build_draft(draft, *keeps_state, events).boxed()
+            }
+            PipelineStep::Apply(id) => self.apply_draft(id, events).boxed(),
+            PipelineStep::Diff { views, schema } => {
+                self.diff(views, Arc::clone(schema), events).boxed()
+            }
+            PipelineStep::Source { id, awaited, is_new } => {
+                self.await_source(id, awaited, *is_new, events).boxed()
+            }
+            PipelineStep::ShowSinks(ids) => {
+                return show(events, sink_columns(), vec![scripts.sink_rows(ids).await?]).await;
+            }
+            PipelineStep::ShowSources => {
+                return show(events, source_columns(), vec![scripts.source_rows().await?]).await;
+            }
+        };
+        let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
+        let work =
+            async { scripts.views.stopped.run_until_cancelled(work).await.ok_or_else(resigned)? };
+        self.waiting(timeout, events, work.boxed()).await
+    }
+}

@@ -1,0 +1,382 @@
+//! One copy of a mirrored table, and how it is reconciled with the log.
+//!
+//! A table with a key is copied in ranges while the log is applied to it. Each range is followed by the
+//! recent changes that its snapshot lacks, so it never undoes one. A range may be ahead of the log, but the
+//! log then repeats those changes. So the table is consistent once the log has passed the last range.
+//!
+//! A table without a key is copied from one snapshot, and committed at once with the changes that this lacks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use arrow::array::{BooleanArray, RecordBatch};
+use futures::TryStreamExt as _;
+use rainstorm_base::format::Format;
+use rainstorm_engine::batch::Batch;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter, Snapshot, conform};
+use rainstorm_engine::connector::upstream::{Copy, KeyRange, Subscription, Upstream};
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::catalog::{GenerationId, TableDefinition};
+use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
+use serde::{Deserialize, Serialize};
+
+use super::changes::{TableEvent, resolve, rewritten, since_truncation, whole_rows};
+use super::status::Progress;
+
+const FORMAT: Format = Format::new("mirrored table", 1);
+/// The rows of one range.
+const RANGE_ROWS: usize = 20_000;
+
+/// What the timeline stores about a generation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct State {
+    version: u32,
+    subscription: Subscription,
+    phase: Phase,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Phase {
+    Copying(Copying),
+    Consistent,
+    Stopped(String),
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Copying {
+    /// The last key that has been copied.
+    after: Option<String>,
+    has_all_ranges: bool,
+    /// The keys of rows that must be read again, because the log has omitted some of their values.
+    doubtful: BTreeSet<String>,
+    /// The end of the last range.
+    end: Option<String>,
+    rows: u64,
+    /// Whether the log has changed the table. Until then, a range has only new keys.
+    has_changes: bool,
+}
+
+/// Rows that have been read from the database.
+pub(super) struct Copied {
+    range: KeyRange,
+    /// Those of a table with a key.
+    rows: Vec<RecordBatch>,
+    /// Those of a table without.
+    parts: Vec<Part>,
+    last_key: Option<String>,
+    includes: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    end: String,
+}
+
+/// A copy that is under way. It is only in memory.
+#[derive(Default)]
+struct Reading {
+    /// The events that the next snapshot may lack.
+    recent: Vec<TableEvent>,
+    is_requested: bool,
+    /// Whether a range has been read, so that the events before `recent` are known to be visible.
+    has_begun: bool,
+    copied: Option<Copied>,
+    /// The rows that the request in progress has read.
+    rows: Arc<AtomicU64>,
+}
+
+/// One generation of a mirrored table.
+pub(super) struct Generation {
+    id: GenerationId,
+    pub(super) table: TableDefinition,
+    relation: Arc<Definition>,
+    state: State,
+    /// Whether the timeline lacks `state`.
+    is_changed: bool,
+    reading: Option<Reading>,
+    /// The changes of the next commit that do not come from the log.
+    parts: Vec<Part>,
+}
+
+fn table_of(
+    name: &str,
+    id: &GenerationId,
+    subscription: &Subscription,
+) -> Result<(TableDefinition, Arc<Definition>)> {
+    let table =
+        TableDefinition::of_generation(name, id, &subscription.shape).map_err(Error::Invalid)?;
+    let relation =
+        table.managed().ok_or_else(|| Error::Internal(format!("'{name}' has no rows")))?;
+    Ok((table, relation))
+}
+
+impl Generation {
+    pub(super) fn new(name: &str, id: GenerationId, subscription: Subscription) -> Result<Self> {
+        let state = State {
+            version: FORMAT.version(),
+            subscription,
+            phase: Phase::Copying(Copying::default()),
+        };
+        Ok(Self { is_changed: true, ..Self::of_state(name, id, state)? })
+    }
+
+    /// Returns the generation as the timeline has it, if it does.
+    pub(super) fn stored(
+        name: &str,
+        id: GenerationId,
+        timeline: &Timeline,
+    ) -> Result<Option<Self>> {
+        let Some(checkpoint) = timeline.checkpoint(&id.url()) else { return Ok(None) };
+        let state = FORMAT.decode(checkpoint.manifest.as_bytes());
+        Self::of_state(name, id, state.map_err(|it| Error::restore(format!("table '{name}'"), it))?)
+            .map(Some)
+    }
+
+    fn of_state(name: &str, id: GenerationId, state: State) -> Result<Self> {
+        let (table, relation) = table_of(name, &id, &state.subscription)?;
+        Ok(Self { id, table, relation, state, is_changed: false, reading: None, parts: Vec::new() })
+    }
+
+    pub(super) fn subscription(&self) -> &Subscription {
+        &self.state.subscription
+    }
+
+    pub(super) fn is_consistent(&self) -> bool {
+        matches!(self.state.phase, Phase::Consistent) && !self.is_changed
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        matches!(self.state.phase, Phase::Stopped(_))
+    }
+
+    pub(super) fn is_reading(&self) -> bool {
+        self.reading.is_some()
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        let unstored =
+            self.reading.as_ref().map_or(0, |reading| reading.rows.load(Ordering::Relaxed));
+        match &self.state.phase {
+            Phase::Copying(it) => {
+                Progress::Copying(it.rows + unstored, self.state.subscription.estimated_rows)
+            }
+            Phase::Consistent => Progress::Consistent,
+            Phase::Stopped(cause) => Progress::Stopped(cause.clone()),
+        }
+    }
+
+    /// Notes whether a newer generation will have the columns that are added. Returns whether that is news.
+    pub(super) fn set_superseded(&mut self, is_superseded: bool) -> bool {
+        std::mem::replace(&mut self.state.subscription.ignores_new_columns, is_superseded)
+            != is_superseded
+    }
+
+    pub(super) fn set_connector_state(&mut self, state: String) {
+        (self.state.subscription.state, self.is_changed) = (state, true);
+    }
+
+    pub(super) fn stop(&mut self, cause: String) {
+        if !self.is_stopped() {
+            tracing::warn!(table = self.table.name, cause, "a table of a source has stopped");
+            (self.state.phase, self.is_changed, self.reading) = (Phase::Stopped(cause), true, None);
+        }
+    }
+
+    /// Forgets the range that is being read. It is requested again.
+    pub(super) fn interrupt(&mut self) {
+        self.reading = None;
+    }
+
+    /// Adds columns, with their values in the present rows.
+    pub(super) async fn extend(
+        &mut self,
+        (subscription, values): (Subscription, RecordBatch),
+        timeline: &Arc<Timeline>,
+        context: &ConnectorContext,
+    ) -> Result<()> {
+        let (table, relation) = table_of(&self.table.name, &self.id, &subscription)?;
+        if values.columns().iter().any(|value| value.is_valid(0)) {
+            let rows = Snapshot { relation: Arc::clone(&relation), ..self.rows(timeline).await? };
+            self.parts = rewritten(&rows, Some(&values), context).await?;
+        }
+        (self.table, self.relation, self.state.subscription) = (table, relation, subscription);
+        (self.is_changed, self.reading) = (true, None);
+        Ok(())
+    }
+
+    async fn rows(&self, timeline: &Arc<Timeline>) -> Result<Snapshot> {
+        timeline.mirrored_rows(&self.relation).await
+    }
+
+    /// Returns the next request of its copy, if one is due. Its result must be [received](Self::receive).
+    pub(super) fn request(
+        &mut self,
+        upstream: &Arc<dyn Upstream>,
+        context: &ConnectorContext,
+    ) -> Option<impl Future<Output = Result<Copied>> + Send + use<>> {
+        let Phase::Copying(copying) = &self.state.phase else { return None };
+        let range = match copying.doubtful.first() {
+            _ if self.relation.key.is_empty() => KeyRange::All,
+            _ if !copying.has_all_ranges => KeyRange::After(copying.after.clone(), RANGE_ROWS),
+            doubtful => KeyRange::Key(doubtful?.clone()),
+        };
+        let reading = self.reading.get_or_insert_default();
+        if reading.copied.is_some() || std::mem::replace(&mut reading.is_requested, true) {
+            return None;
+        }
+        let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
+        let (has_begun, count) = (reading.has_begun, Arc::clone(&reading.rows));
+        let (relation, mut writer) =
+            (Arc::clone(&self.relation), PartWriter::new(&self.relation, context));
+        Some(async move {
+            if !has_begun {
+                upstream.await_visibility(&subscription).await?;
+            }
+            let Copy { rows: mut batches, includes, end } =
+                upstream.copy(&subscription, range.clone()).await?;
+            let (mut rows, mut last_key) = (Vec::new(), None);
+            while let Some(batch) = batches.try_next().await? {
+                count.fetch_add(batch.rows.num_rows() as u64, Ordering::Relaxed);
+                last_key = batch.last_key;
+                match conform(&batch.rows, &relation.schema)? {
+                    batch if range == KeyRange::All => writer.push(Batch::insert(batch)).await?,
+                    batch => rows.push(batch),
+                }
+            }
+            Ok(Copied { range, rows, parts: writer.finish().await?, last_key, includes, end })
+        })
+    }
+
+    pub(super) fn receive(&mut self, copied: Copied) {
+        if let Some(reading) = &mut self.reading {
+            (reading.copied, reading.is_requested, reading.has_begun) = (Some(copied), false, true);
+        }
+    }
+
+    /// Returns what it commits with these events of the log, which then has this position.
+    pub(super) async fn advance(
+        &mut self,
+        events: Vec<TableEvent>,
+        has_passed: impl Fn(&str) -> bool,
+        (timeline, context): (&Arc<Timeline>, &ConnectorContext),
+    ) -> Result<Option<MirrorWrite>> {
+        let mut parts = std::mem::take(&mut self.parts);
+        match &self.state.phase {
+            Phase::Consistent if !events.is_empty() => {
+                let resolved =
+                    resolve(timeline, &self.rows(timeline).await?, &events, context).await?;
+                if resolved.lacks_a_row {
+                    self.stop("the log has updated a row that the copy lacks".to_owned());
+                } else {
+                    parts.extend(resolved.parts);
+                }
+            }
+            Phase::Copying(_) if self.relation.key.is_empty() => {
+                parts.extend(self.copy_at_once(events, has_passed, context).await?);
+            }
+            Phase::Copying(copying) => {
+                let mut copying = copying.clone();
+                parts.extend(self.copy_range(&mut copying, events, timeline, context).await?);
+                let is_read = copying.has_all_ranges && copying.doubtful.is_empty();
+                self.reading.take_if(|_| is_read);
+                let is_consistent = is_read && copying.end.as_deref().is_some_and(has_passed);
+                self.is_changed |= is_consistent;
+                self.state.phase =
+                    if is_consistent { Phase::Consistent } else { Phase::Copying(copying) };
+            }
+            Phase::Consistent | Phase::Stopped(_) => {}
+        }
+        let state = std::mem::take(&mut self.is_changed)
+            .then(|| serde_json::json!(self.state).to_string().into());
+        let (relation, ends) = (Arc::clone(&self.relation), self.is_stopped());
+        Ok((state.is_some() || !parts.is_empty()).then_some(MirrorWrite {
+            relation,
+            parts,
+            state,
+            ends,
+        }))
+    }
+
+    /// Applies events and any range that has been read, to a table with a key.
+    async fn copy_range(
+        &mut self,
+        copying: &mut Copying,
+        mut events: Vec<TableEvent>,
+        timeline: &Arc<Timeline>,
+        context: &ConnectorContext,
+    ) -> Result<Vec<Part>> {
+        self.is_changed |= !events.is_empty() && !std::mem::replace(&mut copying.has_changes, true);
+        if let Some(reading) = &mut self.reading {
+            reading.recent.extend(events.iter().cloned());
+            if let Some(Copied { range, rows, last_key, includes, end, .. }) = reading.copied.take()
+            {
+                let is_included =
+                    |event: &&TableEvent| event.transactions().iter().all(|it| includes(it));
+                reading.recent.drain(..reading.recent.iter().take_while(is_included).count());
+                events.extend(
+                    rows.into_iter()
+                        .map(TableEvent::of_copied)
+                        .chain(reading.recent.iter().cloned()),
+                );
+                let count = reading.rows.swap(0, Ordering::Relaxed);
+                if let KeyRange::Key(key) = range {
+                    copying.doubtful.remove(&key);
+                } else {
+                    (copying.has_all_ranges, copying.rows) =
+                        (last_key.is_none(), copying.rows + count);
+                    copying.after = last_key.or(copying.after.take());
+                }
+                (copying.end, self.is_changed) = (Some(end), true);
+            }
+        }
+        // The old key of such a row may have other values by now, or may not have been copied.
+        let (_, changes) = since_truncation(&events);
+        let moved =
+            changes.iter().flat_map(|it| &it.incomplete).filter_map(|it| it.moved_to.clone());
+        for key in moved {
+            self.is_changed |= copying.doubtful.insert(key);
+        }
+        if copying.has_changes && !events.is_empty() {
+            return Ok(resolve(timeline, &self.rows(timeline).await?, &events, context)
+                .await?
+                .parts);
+        }
+        let mut writer = PartWriter::new(&self.relation, context);
+        for changes in changes {
+            writer.push(Batch::insert(changes.rows.clone())).await?;
+        }
+        writer.finish().await
+    }
+
+    /// Keeps the events of a table without a key, until the log has passed its copy.
+    async fn copy_at_once(
+        &mut self,
+        events: Vec<TableEvent>,
+        has_passed: impl Fn(&str) -> bool,
+        context: &ConnectorContext,
+    ) -> Result<Vec<Part>> {
+        self.reading.iter_mut().for_each(|reading| reading.recent.extend(events.iter().cloned()));
+        let is_passed =
+            |reading: &mut Reading| reading.copied.as_ref().is_some_and(|it| has_passed(&it.end));
+        let Some(Reading { mut recent, copied: Some(Copied { mut parts, includes, .. }), .. }) =
+            self.reading.take_if(is_passed)
+        else {
+            return Ok(Vec::new());
+        };
+        recent.retain(|event| !event.transactions().iter().all(|it| includes(it)));
+        let ((truncates, changes), mut writer) =
+            (since_truncation(&recent), PartWriter::new(&self.relation, context));
+        if truncates {
+            parts.clear();
+        }
+        for changes in changes {
+            let is_missing: BooleanArray =
+                changes.transactions.iter().map(|it| Some(!includes(it))).collect();
+            writer.push(whole_rows(changes, &self.relation)?.filter(&is_missing)?).await?;
+        }
+        parts.extend(writer.finish().await?);
+        (self.state.phase, self.is_changed) = (Phase::Consistent, true);
+        Ok(parts)
+    }
+}

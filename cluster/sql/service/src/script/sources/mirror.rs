@@ -1,0 +1,394 @@
+//! The task of one shared source. It follows the log, and commits all its tables at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use rainstorm_base::format::Format;
+use rainstorm_base::sync::lock;
+use rainstorm_base::time::Instant;
+use rainstorm_engine::connector::LeaseStore;
+use rainstorm_engine::connector::upstream::{Log, LogEvent, Revision, Upstream};
+use rainstorm_engine::{Error, ErrorKind, JobId, Result};
+use rainstorm_planner::catalog::{GenerationId, SharedSource, TableDefinition};
+use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use super::changes::TableEvent;
+use super::generation::Copied;
+use super::status::{Key, Source, SourceFault, Status};
+use super::tables::Tables;
+use crate::inference::upstream_of;
+use crate::script::Scripts;
+
+const FORMAT: Format = Format::new("source position", 1);
+/// The pauses before the database is asked again, after a transient error and after any other.
+const WAITING_PAUSE: Duration = Duration::from_millis(500);
+const FAILED_PAUSE: Duration = Duration::from_secs(10);
+/// How often a position without changes is stored, so that the database can discard its log.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the status is published and replaced generations are looked at.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// A commit takes no further transactions once it has this many rows.
+const COMMIT_ROWS: usize = 50_000;
+/// How many tables are copied at a time.
+const COPIES_MAX: usize = 4;
+
+/// What the timeline stores about a source.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Position {
+    version: u32,
+    /// The [`SharedSource::restarts`] with which it began.
+    restarts: u64,
+    log: String,
+}
+
+/// Mirrors a source until it has been dropped, and then removes what it has stored.
+pub(super) async fn run(scripts: Arc<Scripts>, source: Arc<Source>) {
+    let mut changes = scripts.planner.catalog.changes();
+    loop {
+        let mut definition = None;
+        let error = match Box::pin(attempt(&scripts, &source, &mut definition)).await {
+            Ok(true) => break,
+            Ok(false) => continue,
+            Err(error) => error,
+        };
+        let cause = [vec![error.to_string()], error.causes()].concat().join(": ");
+        let (fault, pause) = match error.kind() {
+            ErrorKind::Retry | ErrorKind::Unavailable => {
+                (SourceFault::Waiting(cause), WAITING_PAUSE)
+            }
+            _ => (SourceFault::Failed(cause), FAILED_PAUSE),
+        };
+        if source.status.borrow().fault.as_ref() != Some(&fault) {
+            tracing::warn!(source = source.id, %error, "a source cannot read its database; retrying");
+        }
+        source
+            .status
+            .send_modify(|status| (status.definition, status.fault) = (definition, Some(fault)));
+        tokio::select! {
+            () = scripts.node.clock.sleep(pause) => {}
+            _ = changes.changed() => {}
+        }
+    }
+    lock(&scripts.sources.0).remove(&source.id);
+    source.removed.cancel();
+}
+
+/// Mirrors a source from what the timeline has, while its options stay the same. Returns whether it is gone.
+async fn attempt(
+    scripts: &Arc<Scripts>,
+    source: &Arc<Source>,
+    definition: &mut Option<SharedSource>,
+) -> Result<bool> {
+    let mut changes = scripts.planner.catalog.changes();
+    let (timeline, snapshot) =
+        (scripts.timeline("a source").await?, scripts.planner.catalog.snapshot().await?);
+    let Some(own) = snapshot.catalog.source_with_id(&source.id) else {
+        if snapshot.has_dropped(&source.id) {
+            remove(scripts, &timeline, &source.id).await?;
+        }
+        return Ok(true);
+    };
+    let record = definition.insert(own.shared_source().ok_or_else(|| unreadable(own))?).clone();
+    let (upstream, relation) = (
+        upstream_of(&record, &scripts.node.connectors)?,
+        own.managed().ok_or_else(|| unreadable(own))?,
+    );
+    let tables = Tables::load(scripts, &timeline, &upstream, (&source.id, &snapshot.catalog))?;
+    let (position, stored_at) = (String::new(), scripts.node.clock.instant());
+    let (source, scripts) = (Arc::clone(source), Arc::clone(scripts));
+    let (events, copies, open) = Default::default();
+    let mut mirror = Mirror {
+        scripts,
+        source,
+        timeline,
+        upstream,
+        relation,
+        tables,
+        record: record.clone(),
+        position,
+        stored: String::new(),
+        stored_at,
+        events,
+        open,
+        copies,
+    };
+    let planner = Arc::clone(&mirror.scripts.planner);
+    // A call to the database may wait for long, and must not outlast the options that it was made with.
+    let is_altered = async {
+        loop {
+            let _ = changes.changed().await;
+            let Ok(snapshot) = planner.catalog.snapshot().await else { continue };
+            let now = snapshot.catalog.source_with_id(&record.id).and_then(|it| it.shared_source());
+            if now.is_none_or(|now| {
+                (now.options, now.restarts) != (record.options.clone(), record.restarts)
+            }) {
+                return;
+            }
+        }
+    };
+    let ended = tokio::select! {
+        failed = Box::pin(mirror.follow()) => failed,
+        () = is_altered => Ok(()),
+    };
+    // The next attempt must see a commit that this one has stopped waiting for.
+    mirror.timeline.write_mirror(Vec::new()).await?;
+    ended.map(|()| false)
+}
+
+fn unreadable(table: &TableDefinition) -> Error {
+    Error::Invalid(format!(
+        "the definition of '{}' is damaged or belongs to a newer release",
+        table.name
+    ))
+}
+
+/// Returns the name under which a source holds its lease.
+fn holder(id: &str) -> String {
+    format!("source-{id}")
+}
+
+/// Releases what a dropped source holds in its database, and deletes its rows.
+async fn remove(scripts: &Scripts, timeline: &Timeline, id: &str) -> Result<()> {
+    scripts.runner.release_leases(&holder(id)).await?;
+    let relations =
+        timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
+    let mut stored: Vec<_> = relations.filter(|it| it.source == id).collect();
+    // The next leader finds the source by any relation that is left.
+    stored.sort();
+    for generation in stored.iter().rev() {
+        delete(scripts, timeline, generation).await?;
+    }
+    Ok(())
+}
+
+/// Removes a generation from the timeline, and deletes its files.
+pub(super) async fn delete(
+    scripts: &Scripts,
+    timeline: &Timeline,
+    id: &GenerationId,
+) -> Result<()> {
+    timeline.remove(&id.url()).await?;
+    let (store, directory) = scripts.node.connectors.storage.resolve(&id.url())?;
+    let files = store.list(Some(&directory)).map_ok(|file| file.location).boxed();
+    let deleted = store.delete_stream(files).try_collect::<Vec<_>>().await;
+    deleted.map(drop).map_err(|error| Error::storage("delete the files of a source", error))
+}
+
+struct Mirror {
+    scripts: Arc<Scripts>,
+    source: Arc<Source>,
+    timeline: Arc<Timeline>,
+    upstream: Arc<dyn Upstream>,
+    /// The relation that has its position.
+    relation: Arc<Definition>,
+    record: SharedSource,
+    tables: Tables,
+    /// The position after `events`, and the one that the timeline has, since when.
+    position: String,
+    stored: String,
+    stored_at: Instant,
+    /// The events of whole transactions that are not committed yet, and those of the next transaction.
+    events: BTreeMap<Key, Vec<TableEvent>>,
+    open: Vec<(Key, TableEvent)>,
+    copies: JoinSet<(Key, Result<Copied>)>,
+}
+
+impl Mirror {
+    /// Follows the log until an error.
+    async fn follow(&mut self) -> Result<()> {
+        self.report(None, false);
+        self.begin().await?;
+        loop {
+            self.tables.reconcile().await?;
+            self.commit().await?;
+            let (keys, subscriptions) = self.tables.followed();
+            let log = self.upstream.follow(&self.position, subscriptions).await?;
+            Box::pin(self.read(log, &keys)).await?;
+            self.open.clear();
+        }
+    }
+
+    /// Finds the position in the log. A new source, or one that is told to, begins at its end.
+    async fn begin(&mut self) -> Result<()> {
+        let stored = self.timeline.checkpoint(self.relation.url());
+        let stored = stored.map(|it| FORMAT.decode::<Position>(it.manifest.as_bytes()));
+        let stored = stored.transpose().map_err(|error| Error::restore("a source", error))?;
+        let (context, name) = (&self.scripts.node.connectors, holder(&self.source.id));
+        if stored.as_ref().is_some_and(|stored| stored.restarts != self.record.restarts) {
+            self.scripts.runner.release_leases(&name).await?;
+        }
+        // It has the present address and password, also if the slot exists.
+        let leases = Vec::from_iter(
+            self.upstream.lease().await?.map(|it| (self.record.connector.clone(), it)),
+        );
+        if !leases.is_empty() {
+            LeaseStore::open(context)?.hold(&name, &JobId::new(&name), &leases).await?;
+        }
+        if let Some(stored) = stored.filter(|stored| stored.restarts == self.record.restarts) {
+            (self.position, self.stored) = (stored.log.clone(), stored.log);
+        } else {
+            self.report(
+                Some("it waits for the open transactions of the database".to_owned()),
+                true,
+            );
+            self.position = self.upstream.begin().await?;
+            self.tables.stop_all("its source has begun again");
+            self.stored_at = Instant::MIN;
+            self.commit().await?;
+        }
+        self.source.status.send_modify(|status| status.has_begun = true);
+        Ok(())
+    }
+
+    /// Reads the log for these generations, until it has to be opened for others.
+    async fn read(&mut self, mut log: Box<dyn Log>, keys: &[Key]) -> Result<()> {
+        let clock = Arc::clone(&self.scripts.node.clock);
+        let (mut changes, mut next_report) = (self.scripts.planner.catalog.changes(), Instant::MIN);
+        changes.mark_changed();
+        loop {
+            self.request_copies();
+            let mut is_due = false;
+            tokio::select! {
+                event = log.next() => {
+                    if let Some((key, revision)) = self.take(event?, log.as_mut(), keys)? {
+                        self.commit().await?;
+                        self.interrupt_copies();
+                        return self.tables.revise(key, revision).await;
+                    }
+                }
+                Some(done) = self.copies.join_next() => {
+                    let (key, copied) = done.map_err(|error| Error::Internal(error.to_string()))?;
+                    self.tables.receive(key, copied);
+                }
+                () = self.tables.subscribed() => is_due = true,
+                _ = changes.changed() => is_due = true,
+                () = clock.sleep_until(next_report) => is_due = self.tables.is_waiting(),
+            }
+            is_due |= self.commit().await?;
+            log.confirm(&self.stored);
+            let is_outdated = is_due && self.tables.reconcile().await?;
+            if is_due || clock.instant() >= next_report {
+                self.report(log.obstacle(), true);
+                next_report = clock.instant() + REPORT_INTERVAL;
+            }
+            if is_outdated || self.tables.followed_keys().ne(keys.iter().copied()) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Takes an event and those that are ready after it. Returns the revision that ends the log, if any.
+    fn take(
+        &mut self,
+        first: LogEvent,
+        log: &mut dyn Log,
+        keys: &[Key],
+    ) -> Result<Option<(Key, Revision)>> {
+        let (mut event, mut rows) = (first, 0);
+        let key = |index: usize| {
+            keys.get(index)
+                .copied()
+                .ok_or_else(|| Error::Internal("the log names an unknown table".to_owned()))
+        };
+        loop {
+            match event {
+                LogEvent::Changes(table, changes) => {
+                    rows += changes.rows.num_rows();
+                    self.open.push((key(table)?, TableEvent::Changes(changes)));
+                }
+                LogEvent::Truncation(table, id) => {
+                    self.open.push((key(table)?, TableEvent::Truncation(id)));
+                }
+                LogEvent::End { position, states } => {
+                    self.position = position;
+                    self.open
+                        .drain(..)
+                        .for_each(|(key, event)| self.events.entry(key).or_default().push(event));
+                    for (table, state) in states {
+                        self.tables
+                            .generations
+                            .entry(key(table)?)
+                            .and_modify(|it| it.set_connector_state(state));
+                    }
+                }
+                LogEvent::Revised(table, revision) => return Ok(Some((key(table)?, revision))),
+            }
+            match (rows < COMMIT_ROWS).then(|| log.next().now_or_never()).flatten() {
+                Some(next) => event = next?,
+                None => return Ok(None),
+            }
+        }
+    }
+
+    fn request_copies(&mut self) {
+        let generations = &mut self.tables.generations;
+        let mut free =
+            COPIES_MAX.saturating_sub(generations.values().filter(|it| it.is_reading()).count());
+        for (key, generation) in generations {
+            let (key, is_new) = (*key, !generation.is_reading());
+            let may_read = (!is_new || free > 0) && !self.tables.paused.contains_key(&key);
+            let request =
+                may_read.then(|| generation.request(&self.upstream, &self.scripts.node.connectors));
+            if let Some(request) = request.flatten() {
+                free -= usize::from(is_new);
+                self.copies.spawn(async move { (key, request.await) });
+            }
+        }
+    }
+
+    /// Gives up the ranges that are being read with columns that may be outdated.
+    fn interrupt_copies(&mut self) {
+        self.copies = JoinSet::new();
+        self.tables.generations.values_mut().for_each(super::generation::Generation::interrupt);
+    }
+
+    /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
+    async fn commit(&mut self) -> Result<bool> {
+        let (mut writes, now) = (Vec::new(), self.scripts.node.clock.instant());
+        let mut has_news = false;
+        for (key, generation) in &mut self.tables.generations {
+            let (events, was_consistent) =
+                (self.events.remove(key).unwrap_or_default(), generation.is_consistent());
+            let has_passed = |end: &str| self.upstream.has_passed(&self.position, end);
+            let write = generation
+                .advance(events, has_passed, (&self.timeline, &self.scripts.node.connectors))
+                .await?;
+            has_news |= write.is_some()
+                && (generation.is_stopped() || generation.is_consistent() != was_consistent);
+            writes.extend(write);
+        }
+        self.events.clear();
+        let is_due = self.position != self.stored && now >= self.stored_at + IDLE_INTERVAL;
+        if writes.is_empty() && !is_due {
+            return Ok(false);
+        }
+        let position = Position {
+            version: FORMAT.version(),
+            restarts: self.record.restarts,
+            log: self.position.clone(),
+        };
+        let (relation, state) =
+            (Arc::clone(&self.relation), Some(serde_json::json!(position).to_string().into()));
+        writes.push(MirrorWrite { relation, parts: Vec::new(), state, ends: false });
+        self.timeline.write_mirror(writes).await?;
+        (self.stored, self.stored_at) = (position.log, now);
+        Ok(has_news)
+    }
+
+    /// Publishes the status. Unless it `is_connected`, an earlier fault stays.
+    fn report(&self, obstacle: Option<String>, is_connected: bool) {
+        self.source.status.send_if_modified(|status| {
+            let mut next = Status { tables: self.tables.progress(), ..status.clone() };
+            if is_connected {
+                next.definition = Some(self.tables.definition().unwrap_or(&self.record).clone());
+                next.fault = obstacle.map(SourceFault::Waiting);
+            }
+            std::mem::replace(status, next.clone()) != next
+        });
+    }
+}

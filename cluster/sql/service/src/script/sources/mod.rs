@@ -1,0 +1,104 @@
+//! Keeps the tables of shared sources equal to those of their databases.
+//!
+//! Statements only change the catalog. Each source has a *mirror* on the leader, which reads the log once,
+//! and commits whole transactions to the timeline together with its position.
+//!
+//! - `steps`: the statements, which wait for the mirrors
+//! - `mirror`: the task of one source
+//! - `tables`: adds, serves and removes the generations of its tables
+//! - `generation`: one copy of a table, and how it is reconciled with the log
+//! - `changes`: turns what the log says about a table into changes of whole rows
+//! - `status`: what the leader knows of each source
+
+mod changes;
+mod generation;
+mod mirror;
+pub(super) mod status;
+mod steps;
+mod tables;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::sync::lock;
+use rainstorm_engine::Result;
+use rainstorm_planner::catalog::{GenerationId, Namespace};
+
+use self::status::Source;
+pub(crate) use self::status::{SourceFault, Sources};
+use super::Scripts;
+use crate::own_thread::on_new_thread;
+use crate::session::catalog::Snapshot;
+
+/// The pause after the catalog could not be read.
+const ERROR_PAUSE: Duration = Duration::from_secs(1);
+
+impl Scripts {
+    /// Starts the mirror of a source unless it is running.
+    fn mirror(self: &Arc<Self>, id: &str) -> Arc<Source> {
+        let start = || {
+            let (scripts, source) = (Arc::clone(self), Arc::new(Source::new(id)));
+            let shared = Arc::clone(&source);
+            // It encodes rows, which must not delay the threads that serve Raft and RPC.
+            let run = async move {
+                let run = || {
+                    let mirror = Box::pin(mirror::run(Arc::clone(&scripts), Arc::clone(&shared)));
+                    on_new_thread(async {
+                        mirror.await;
+                        Ok(())
+                    })
+                };
+                while let Err(error) = run().await {
+                    tracing::error!(source = shared.id, %error, "the mirror of a source has ended; restarting");
+                    scripts.node.clock.sleep(ERROR_PAUSE).await;
+                }
+            };
+            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(run));
+            source
+        };
+        Arc::clone(lock(&self.sources.0).entry(id.to_owned()).or_insert_with(start))
+    }
+
+    /// Gives the sources of the catalog their mirrors, from now on.
+    pub(super) fn mirror_sources(self: &Arc<Self>) {
+        let scripts = Arc::clone(self);
+        let follow = async move {
+            let (mut changes, mut seen) = (scripts.planner.catalog.changes(), None);
+            loop {
+                match scripts.start_mirrors(seen.as_deref()).await {
+                    // The sender lives in `scripts`.
+                    Ok(snapshot) => (seen, _) = (Some(snapshot), changes.changed().await),
+                    Err(_) => scripts.node.clock.sleep(ERROR_PAUSE).await,
+                }
+            }
+        };
+        tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(Box::pin(follow)));
+    }
+
+    /// Starts the mirrors of the sources that are new since a version of the catalog. Without one, it also
+    /// starts those that have to finish a DROP.
+    async fn start_mirrors(self: &Arc<Self>, seen: Option<&Snapshot>) -> Result<Arc<Snapshot>> {
+        let snapshot = self.planner.catalog.snapshot().await?;
+        let catalog = &snapshot.catalog;
+        let mut ids: BTreeSet<_> = if let Some(seen) = seen {
+            let changes = catalog.changes_since(&seen.catalog);
+            let names = changes.iter().filter(|it| it.0 == Namespace::Relation).map(|it| &it.1);
+            names.filter_map(|name| Some(catalog.exact_table(name)?.generation()?.source)).collect()
+        } else {
+            catalog.tables().filter_map(|table| Some(table.generation()?.source)).collect()
+        };
+        if seen.is_none()
+            && snapshot.has_dropped_a_source()
+            && let Some(timeline) = self.runner.timeline().timeline().await?
+        {
+            let stored =
+                timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
+            ids.extend(stored.map(|id| id.source).filter(|id| snapshot.has_dropped(id)));
+        }
+        for id in &ids {
+            self.mirror(id);
+        }
+        Ok(snapshot)
+    }
+}

@@ -1,0 +1,208 @@
+//! Builds, applies and discards the drafts of materialized views.
+//!
+//! A draft that is not served yet depends on its statement, which holds the original's checkpoint. Without
+//! that statement its reconciler discards it, so a failure at any moment changes nothing.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_base::sync::lock;
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
+use rainstorm_planner::script::{ViewAction, ViewStep};
+use rainstorm_proto::client::execute_event::Event;
+
+use super::builds::Build;
+use super::seed::seed_directory;
+use super::stored::StoredBuild;
+use super::{dropped, hand_over};
+use crate::events::{Events, Stop, send, show};
+use crate::script::{ScriptRun, Scripts};
+
+/// How often a draft starts again because its original has replaced a state file in the meantime.
+const SEEDS_MAX: usize = 5;
+
+/// Marks a draft as having a statement.
+struct Drafting<'a>(&'a Scripts, &'a Materialization);
+
+impl Drop for Drafting<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.views.drafting).remove(&self.1.id);
+        self.0.views.newest(self.1).inspect(|build| build.wake.notify_one());
+    }
+}
+
+impl ScriptRun {
+    /// Says what a draft would keep and read again.
+    pub(in crate::script) async fn explain_draft(
+        &self,
+        draft: &TableDefinition,
+        keeps_state: bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let timeline = self.scripts.timeline("replacing a view").await?;
+        let start = Box::pin(self.scripts.start_of(&timeline, draft, keeps_state)).await?;
+        let lines =
+            start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
+        let lines: ArrayRef = Arc::new(StringViewArray::from_iter_values(lines));
+        let rows = RecordBatch::try_from_iter([("plan", lines)])
+            .map_err(|it| Error::compute("explain", it))?;
+        show(events, rows.schema(), vec![rows]).await
+    }
+
+    /// Builds a draft, and applies it if it is transient.
+    pub(in crate::script) async fn build_draft(
+        &self,
+        draft: &Arc<TableDefinition>,
+        keeps_state: bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let (scripts, is_transient) =
+            (&self.scripts, draft.draft().is_some_and(|it| it.is_transient));
+        let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
+        lock(&scripts.views.drafting).insert(record.id.clone());
+        let _drafting = Drafting(scripts, &record);
+        let work = async {
+            if is_transient {
+                scripts.add_transient(draft).await?;
+            }
+            Box::pin(scripts.seed_and_build(draft, &record, keeps_state, events)).await?;
+            if is_transient { self.apply_draft(&record.id, events).await } else { Ok(()) }
+        };
+        let done = work.await;
+        if done.is_err() {
+            // Its reconciler repeats this if it fails.
+            let _ = scripts.discard_draft(&record.id).await;
+        }
+        done
+    }
+
+    /// Makes a draft its original. The session's later statements see the change, also through other views.
+    pub(in crate::script) async fn apply_draft(
+        &self,
+        id: &str,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let (scripts, planner) = (&self.scripts, &self.scripts.planner);
+        let timeline = scripts.timeline("replacing a view").await?;
+        let before = planner.catalog.snapshot().await?;
+        let original =
+            before.catalog.view_with_id(id).and_then(|draft| before.catalog.original_of(draft));
+        let warnings = original.map(|view| scripts.warnings_about_followers(view));
+        let apply = |catalog: Catalog| {
+            let (timeline, id) = (&timeline, id.to_owned());
+            async move {
+                let gone = || Error::Invalid("the draft has been dropped".to_owned());
+                let draft = Arc::clone(
+                    catalog.view_with_id(&id).filter(|it| it.draft().is_some()).ok_or_else(gone)?,
+                );
+                if let Some(why) = scripts.why_not_current(&draft) {
+                    return Err(Error::Invalid(format!("cannot apply '{}': it {why}", draft.name)));
+                }
+                // A draft that has been rebuilt is a successor already, and cannot become another's.
+                if draft.predecessor().is_some() {
+                    return Err(Error::Invalid(format!(
+                        "cannot apply '{}': it has been rebuilt; create it again",
+                        draft.name
+                    )));
+                }
+                if let Some(original) = catalog.original_of(&draft) {
+                    hand_over(timeline, original).await?;
+                }
+                let applied =
+                    planner.call(move |planner| planner.apply_draft(&catalog, &draft)).await?;
+                applied.map_err(|error| Error::Invalid(error.message))
+            }
+        };
+        planner.change_catalog(apply).await?;
+        if let Some(view) = planner.catalog.snapshot().await?.catalog.view_with_id(id) {
+            hand_over(&timeline, view).await?;
+        }
+        self.note_write();
+        for warning in warnings.into_iter().flatten() {
+            send(events, Event::Warning(warning)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Scripts {
+    /// Returns whether a view is a draft that has lost the statement which it needs.
+    pub(super) fn is_abandoned(&self, view: &TableDefinition, record: &Materialization) -> bool {
+        let is_unbuilt = record.served.is_none() && !record.is_suspended;
+        view.draft().is_some_and(|draft| draft.is_transient || is_unbuilt)
+            && !lock(&self.views.drafting).contains(&record.id)
+    }
+
+    /// Drops a draft, unless it has been applied.
+    pub(super) async fn discard_draft(&self, id: &str) -> Result<()> {
+        let discard = |mut catalog: Catalog| {
+            let draft = catalog.view_with_id(id).filter(|view| view.draft().is_some()).cloned();
+            draft.inspect(|draft| drop(catalog.remove_relation(&draft.name)));
+            ready(Ok(catalog))
+        };
+        self.planner.change_catalog(discard).await
+    }
+
+    fn why_not_current(&self, draft: &TableDefinition) -> Option<String> {
+        let record = draft.materialization()?;
+        let fault = self.fault_of(&record).map(|fault| fault.predicate());
+        fault.or_else(|| (record.served != Some(record.build)).then(|| "is being built".to_owned()))
+    }
+
+    async fn add_transient(&self, draft: &Arc<TableDefinition>) -> Result<()> {
+        let add = |mut catalog: Catalog| {
+            let other = catalog.exact_table(&draft.name);
+            let is_left_over = |it: &Arc<TableDefinition>| {
+                it.materialization().is_some_and(|record| self.is_abandoned(it, &record))
+            };
+            if catalog.relation(&draft.name).is_some() && !other.is_some_and(is_left_over) {
+                return ready(Err(Error::Invalid(
+                    "another statement is replacing the view".to_owned(),
+                )));
+            }
+            catalog.put_relation(Relation::Table(Arc::clone(draft)));
+            ready(Ok(catalog))
+        };
+        self.planner.change_catalog(add).await
+    }
+
+    async fn seed_and_build(
+        self: &Arc<Self>,
+        draft: &TableDefinition,
+        record: &Materialization,
+        keeps_state: bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let timeline = self.timeline("replacing a view").await?;
+        // The script may have renamed the draft or one of its inputs.
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let draft = catalog.view_with_id(&record.id).ok_or_else(|| dropped(&draft.name))?;
+        let name = catalog.original_of(draft).map_or(&draft.name, |original| &original.name);
+        let refused =
+            |why: &str| Error::Invalid(format!("cannot replace materialized view '{name}': {why}"));
+        let build = Build::new(&record.build_name(record.build));
+        for _ in 0..SEEDS_MAX {
+            let mut start = Box::pin(self.start_of(&timeline, draft, keeps_state)).await?;
+            if let Some(why) = &start.refusal {
+                return Err(refused(why).into());
+            }
+            let stored = StoredBuild { scripts: self, build: &build, timeline: Some(&timeline) };
+            if !Box::pin(start.submit(stored, &timeline)).await? {
+                continue;
+            }
+            let (name, id, action) =
+                (draft.name.clone(), record.id.clone(), ViewAction::Build(record.build));
+            Box::pin(self.apply(&ViewStep::new(name, id, action), events)).await?;
+            let files =
+                self.node.files.list(Some(&seed_directory(&build.name))).map_ok(|it| it.location);
+            // What is left is deleted with the job.
+            self.node.files.delete_stream(files.boxed()).for_each(|_| ready(())).await;
+            return Ok(());
+        }
+        Err(refused("its state changes faster than it can be copied; SUSPEND the view first")
+            .into())
+    }
+}

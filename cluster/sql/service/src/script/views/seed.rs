@@ -1,0 +1,384 @@
+//! Starts the first build of a draft from what its original has stored.
+//!
+//! The original keeps running. Its last checkpoint is held, its state files are copied, and the draft's job
+//! starts from them as from a savepoint.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use futures::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{ObjectStoreExt as _, PutPayload};
+use rainstorm_engine::batch::Batch;
+use rainstorm_engine::connector::filesystem::managed::{PartWriter, Snapshot};
+use rainstorm_engine::connector::timeline::ManagedScan;
+use rainstorm_engine::graph::{JobGraph, SourceSpec};
+use rainstorm_engine::semantics::Semantics;
+use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::inheritance::{DerivedRows, Inheritance, Predecessor, Seed};
+use rainstorm_jobs::{Manifest, PlanChoices, StatePlace, restore};
+use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_planner::infer::FILTERS_ABOVE_STATE;
+use rainstorm_planner::script::Step;
+use rainstorm_proto::client::{ExecuteRequest, Restore};
+use rainstorm_timeline::{Access, Definition, HeldView, Timeline, Write};
+
+use super::builds::Build;
+use super::origins::Origins;
+use super::stored::StoredBuild;
+use super::{dropped, relation_of_newest};
+use crate::events::Stop;
+use crate::own_thread::on_own_thread;
+use crate::planning::Planned;
+use crate::script::Scripts;
+
+/// The size in memory of the derived rows of one state file.
+const FILE_BYTES: usize = 16 << 20;
+
+/// The view that a draft is to replace, at one of its checkpoints.
+struct Original {
+    table: Arc<TableDefinition>,
+    /// The number of its served build.
+    build: u64,
+    graph: JobGraph,
+    origins: Origins,
+    checkpoint: Option<Manifest>,
+    held: Option<HeldView>,
+}
+
+/// How a draft starts.
+pub(super) struct Start {
+    /// What is kept and what is read again.
+    pub(super) lines: Vec<String>,
+    /// Why it cannot start, if it cannot.
+    pub(super) refusal: Option<String>,
+    relation: Arc<Definition>,
+    definitions: Catalog,
+    request: ExecuteRequest,
+    seed: Option<Seed>,
+    /// Keeps the changes that the draft has yet to read.
+    held: Option<HeldView>,
+}
+
+/// One plan of a draft, compared with its original.
+struct Candidate {
+    lines: Vec<String>,
+    seed: Option<Seed>,
+    /// The original's tables that are read again, each with the clause that causes it.
+    repeated: Vec<(String, String)>,
+    /// The tables that the original does not read.
+    added: Vec<String>,
+}
+
+impl Scripts {
+    /// Decides what a draft takes over from its original.
+    pub(super) async fn start_of(
+        self: &Arc<Self>,
+        timeline: &Arc<Timeline>,
+        draft: &TableDefinition,
+        keeps_state: bool,
+    ) -> Result<Start, Stop> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
+        let gone =
+            || Error::Invalid("the view has been dropped or replaced in the meantime".to_owned());
+        let original =
+            Box::pin(self.original(timeline, catalog.original_of(draft).ok_or_else(gone)?)).await?;
+        let build = Build::new(&record.build_name(record.build));
+        let stored = StoredBuild { scripts: self, build: &build, timeline: Some(timeline) };
+        let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
+        let mut best: Option<Candidate> = None;
+        for choices in choices_for(original.checkpoint.as_ref()) {
+            let planned =
+                Box::pin(self.planner.plan_with(&definitions, &request, Some(&choices))).await;
+            let next = match (planned, &best) {
+                (Err(_), Some(_)) => continue,
+                (planned, _) => {
+                    candidate(timeline, &original, planned?, (&build.name, keeps_state))?
+                }
+            };
+            if best.as_ref().is_none_or(|best| next.repeated.len() < best.repeated.len()) {
+                best = Some(next);
+            }
+            if best.as_ref().is_some_and(|best| best.repeated.is_empty()) {
+                break;
+            }
+        }
+        let best = best.ok_or_else(|| Error::Internal("a draft has no plan".to_owned()))?;
+        let refusal = if let Some((table, cause)) = best.repeated.first().filter(|_| keeps_state) {
+            Some(format!(
+                "KEEP STATE is not possible, because {cause}, so table '{table}' must be read again; it \
+                 allows only changes to the filters and expressions of append-only input"
+            ))
+        } else {
+            let origins =
+                Box::pin(self.origins_of_draft((draft, &record), catalog, &original, &best)).await;
+            origins.map(|origins| origins.record_in(&mut request)).err()
+        };
+        let relation = relation_of_newest(draft, &record).ok_or_else(|| dropped(&draft.name))?;
+        let held = original.held.filter(|_| best.seed.is_some());
+        Ok(Start {
+            lines: best.lines,
+            refusal,
+            relation,
+            definitions,
+            request,
+            seed: best.seed,
+            held,
+        })
+    }
+
+    async fn original(
+        &self,
+        timeline: &Arc<Timeline>,
+        table: &Arc<TableDefinition>,
+    ) -> Result<Original, Stop> {
+        let record = table.materialization().ok_or_else(|| dropped(&table.name))?;
+        let relation = table.managed().filter(|relation| timeline.is_view(relation.url()));
+        let Some((build, relation)) = record.served.zip(relation) else {
+            let message = format!(
+                "materialized view '{}' is not running on the timeline yet; try again",
+                table.name
+            );
+            return Err(Error::Invalid(message).into());
+        };
+        super::hand_over(timeline, table).await?;
+        let (name, records) = (record.build_name(build), self.node.job_records());
+        let held = timeline.hold_view(&relation).await?;
+        let mut checkpoint =
+            held.as_ref().map(|it| Manifest::from_json(&it.checkpoint.manifest)).transpose()?;
+        let request =
+            records.read(&name).await?.submission.ok_or_else(|| dropped(&table.name))?.request;
+        let graph = if let Some(running) = self.views.build(&name).and_then(|it| it.job()?.graph())
+        {
+            JobGraph::clone(&running)
+        } else {
+            let stored = records.latest_manifests(&name, &self.node.writer).await?.pop();
+            let restore = stored.as_ref().map(|_| Restore { epoch: 0 });
+            let resumed = ExecuteRequest { restore, from: String::new(), ..request.clone() };
+            let graph = job_in(Box::pin(self.planner.plan(&resumed, Some(&name))).await?)?.0;
+            // Without the outline, the ids of the checkpoint are not known.
+            let outlined = checkpoint.as_ref().filter(|it| it.query.is_some()).cloned().or(stored);
+            checkpoint.take_if(|_| outlined.is_none());
+            outlined.map_or_else(
+                || graph.clone(),
+                |manifest| restore::with_stored_ids(&graph, &manifest),
+            )
+        };
+        Ok(Original {
+            table: Arc::clone(table),
+            build,
+            graph,
+            origins: Origins::of(&request),
+            checkpoint,
+            held,
+        })
+    }
+
+    /// Returns the origins of a draft, or else why it would lose rows of its original.
+    async fn origins_of_draft(
+        &self,
+        (draft, record): (&TableDefinition, &Materialization),
+        catalog: &Catalog,
+        original: &Original,
+        candidate: &Candidate,
+    ) -> Result<Origins, String> {
+        let mut later = match self.origins(draft, record, catalog).await {
+            Ok(origins) => origins,
+            Err(_) if candidate.repeated.is_empty() => Origins::default(),
+            Err(error) => {
+                return Err(format!("cannot tell whether its inputs have their history: {error}"));
+            }
+        };
+        let added = later.retain(|table| !candidate.added.iter().any(|added| added == table));
+        let cause = |table: &str| {
+            candidate.repeated.iter().find(|it| it.0 == table).map(|it| it.1.as_str())
+        };
+        let former_name = |table: &str| original.table.input_name_in(original.build, table);
+        match original.origins.inherited_by(later, |table| cause(table).is_some(), former_name) {
+            Ok(mut origins) => {
+                origins.extend(added);
+                Ok(origins)
+            }
+            Err((table, lost)) => Err(format!(
+                "{}, so it must be computed again, but {lost}; KEEP STATE applies a changed filter or \
+                 expression to future rows only, and a new view starts with the rows that remain",
+                cause(&table).unwrap_or_default()
+            )),
+        }
+    }
+}
+
+impl Start {
+    /// Writes the seed and submits the job. Returns `false`, and submits nothing, if the original has
+    /// deleted a state file of the held checkpoint meanwhile.
+    pub(super) async fn submit(
+        &mut self,
+        stored: StoredBuild<'_>,
+        timeline: &Arc<Timeline>,
+    ) -> Result<bool> {
+        let mut request = self.request.clone();
+        if let Some((Seed { mut manifest, derived }, held)) =
+            self.seed.take().zip(self.held.as_ref())
+        {
+            let (files, directory) =
+                (&stored.scripts.node.files, seed_directory(&stored.build.name));
+            for (number, place) in manifest.state.iter_mut().enumerate() {
+                let StatePlace::File { path, .. } = place else { continue };
+                let copy = directory.clone().join(format!("{number}.state"));
+                match files.copy(&Path::from(path.as_str()), &copy).await {
+                    Err(object_store::Error::NotFound { .. }) => return Ok(false),
+                    copied => {
+                        copied
+                            .map_err(|error| Error::storage("copy the state of a view", error))?;
+                    }
+                }
+                *path = copy.to_string();
+            }
+            for rows in derived {
+                let (scripts, timeline) = (Arc::clone(stored.scripts), Arc::clone(timeline));
+                let prefix = directory.clone().join(format!("derived-{}", manifest.state.len()));
+                let target =
+                    Target { scripts, timeline, relation: Arc::clone(&self.relation), prefix };
+                manifest.state.extend(on_own_thread(target.write(rows, held.rows.clone())).await?);
+            }
+            let path = directory.join("manifest.json");
+            let json = serde_json::to_vec(&manifest)
+                .map_err(|error| Error::Internal(error.to_string()))?;
+            files
+                .put(&path, json.into())
+                .await
+                .map_err(|it| Error::storage("write the state of a view", it))?;
+            request.from = path.to_string();
+        }
+        stored.store(&self.definitions, request).await.map(|()| true)
+    }
+}
+
+/// Where derived rows go.
+struct Target {
+    scripts: Arc<Scripts>,
+    timeline: Arc<Timeline>,
+    /// The relation of the draft.
+    relation: Arc<Definition>,
+    /// What the names of state files begin with.
+    prefix: Path,
+}
+
+impl Target {
+    /// Derives rows from those of the original. Returns the state files that have them, if any.
+    async fn write(self, derived: DerivedRows, original: Snapshot) -> Result<Vec<StatePlace>> {
+        let context = &self.scripts.node.connectors;
+        let (mut stored, mut places) =
+            (original.read(&original.relation.schema, context), Vec::new());
+        let (mut parts, mut batches) = (PartWriter::new(&self.relation, context), Vec::new());
+        loop {
+            let rows =
+                stored.try_next().await?.map(|rows| derived.derivation.apply(&rows)).transpose()?;
+            let is_last = rows.is_none();
+            match rows.filter(|rows| rows.num_rows() > 0) {
+                Some(rows) if derived.are_of_view() => parts.push(Batch::insert(rows)).await?,
+                rows => batches.extend(rows),
+            }
+            let bytes: usize = batches.iter().map(RecordBatch::get_array_memory_size).sum();
+            if bytes >= FILE_BYTES || is_last && !batches.is_empty() {
+                let file = PutPayload::from_iter(derived.state_file(std::mem::take(&mut batches))?);
+                let (path, size_bytes) = (
+                    format!("{}-{}.state", self.prefix, places.len()),
+                    file.content_length() as u64,
+                );
+                let written = self.scripts.node.files.put(&Path::from(path.as_str()), file).await;
+                written.map_err(|error| Error::storage("write the state of a view", error))?;
+                places.push(StatePlace::File { path, size_bytes });
+            }
+            if is_last {
+                break;
+            }
+        }
+        let write = Write { parts: parts.finish().await?, ..Write::default() };
+        let locks = self.timeline.lock(&[(Arc::clone(&self.relation), Access::Update)]).await?;
+        self.timeline.write(self.relation.url(), write, locks).await.map(|_| places)
+    }
+}
+
+/// Returns the directory of a build's seed, which is needed until its first checkpoint.
+pub(super) fn seed_directory(build: &str) -> Path {
+    Path::from_iter(["jobs", build, "seed"])
+}
+
+/// Returns the choices with which a draft is planned: those of its original, and then the same with
+/// filters at other places.
+fn choices_for(checkpoint: Option<&Manifest>) -> Vec<PlanChoices> {
+    let [subject, values @ ..] = FILTERS_ABOVE_STATE;
+    let own = checkpoint.map(|manifest| manifest.choices.clone()).unwrap_or_default();
+    let other = |value: Option<&str>| {
+        let mut choices = own.clone();
+        choices.remove(subject);
+        choices.extend(value.map(|value| (subject.to_owned(), value.to_owned())));
+        Some(choices).filter(|choices| *choices != own && checkpoint.is_some())
+    };
+    let others = [None].into_iter().chain(values.map(Some)).filter_map(other);
+    [own.clone()].into_iter().chain(others).collect()
+}
+
+fn job_in(planned: Planned) -> Result<(JobGraph, Semantics)> {
+    let job = planned
+        .steps
+        .into_iter()
+        .find_map(|step| if let Step::Job(job) = step { Some(job.graph) } else { None });
+    job.zip(planned.semantics.first().copied())
+        .ok_or_else(|| Error::Internal("a view has no job".to_owned()))
+}
+
+fn candidate(
+    timeline: &Timeline,
+    original: &Original,
+    planned: Planned,
+    (job, keeps_state): (&str, bool),
+) -> Result<Candidate> {
+    let choices = planned.replan_inputs.choices.clone();
+    let (mut graph, semantics) = job_in(planned)?;
+    if original.graph.settings.key_groups != graph.settings.key_groups {
+        let earlier = restore::with_earlier_key_groups(graph.clone());
+        graph = if earlier.settings.key_groups == original.graph.settings.key_groups {
+            earlier
+        } else {
+            graph
+        };
+    }
+    let is_same_table = |old: &SourceSpec, new: &SourceSpec| {
+        let current = |source: &SourceSpec| {
+            let relation = ManagedScan::ticked_relation(&source.options)?;
+            Some(timeline.current(relation.url()).unwrap_or(relation).url().to_owned())
+        };
+        match (current(old), current(new)) {
+            (Some(old), Some(new)) => old == new,
+            _ => {
+                old.connector == new.connector
+                    && [new.table.clone(), original.table.input_name_in(original.build, &new.table)]
+                        .contains(&old.table)
+            }
+        }
+    };
+    let predecessor = Predecessor {
+        graph: &original.graph,
+        checkpoint: original.checkpoint.as_ref(),
+        is_same_table: &is_same_table,
+    };
+    let inheritance = Inheritance::new(predecessor, &graph, keeps_state)?;
+    let (repeated, added): (Vec<_>, Vec<_>) =
+        inheritance.new_sources().partition(|(it, _)| inheritance.was_read(it));
+    let mut seed = inheritance.seed(job)?;
+    if let Some(Seed { manifest, .. }) = &mut seed {
+        (manifest.semantics, manifest.choices) = (semantics, choices);
+    }
+    Ok(Candidate {
+        lines: inheritance.describe(),
+        seed,
+        repeated: repeated
+            .into_iter()
+            .map(|(it, cause)| (it.table.clone(), cause.to_owned()))
+            .collect(),
+        added: added.into_iter().map(|(it, _)| it.table.clone()).collect(),
+    })
+}
