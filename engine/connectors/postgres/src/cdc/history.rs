@@ -7,12 +7,19 @@
 
 use rainstorm_core::Result;
 
-use super::changes::Changes;
-use super::pgoutput::{self, Begin, Message};
-use super::position::{Position, Witness};
-use super::slot::{ANOTHER_LOG, refusal};
+use super::pgoutput::{self, Begin, Message, Relation};
+use super::position::Witness;
+use super::slot::Bookmark;
 use crate::connection::replication::{Incoming, Lsn};
-use crate::error::transient;
+
+/// The tables whose changes are verified.
+pub(super) trait Replayed {
+    /// Returns whether a table was read when the log had the commit at this position.
+    fn has_read(&self, oid: u32, commit: Lsn) -> bool;
+
+    /// Takes a description that may be outdated.
+    fn describe_later(&mut self, relation: &Relation);
+}
 
 /// The part of the log that is read again.
 #[derive(Clone, Copy)]
@@ -28,22 +35,18 @@ impl Replay {
     pub(super) async fn run(
         self,
         incoming: &mut Incoming,
-        tables: &mut [Changes],
-        position: &Position,
+        tables: &mut impl Replayed,
+        position: &impl Bookmark,
     ) -> Result<Option<Begin>> {
         let Self { witness, confirmed, end } = self;
         if Lsn(witness.lsn).max(confirmed) >= end {
             return Ok(None);
         }
         let mut is_missing = witness.commit.is_some() && Lsn(witness.lsn) >= confirmed;
-        let mut transaction = None;
+        let mut transaction: Option<Begin> = None;
         let next = loop {
-            let message = match incoming.next().await? {
-                (b'd', body) => pgoutput::parse(body)?,
-                (b'c' | b'C', _) => return Err(transient("the server is shutting down")),
-                _ => continue,
-            };
-            let is_read = |oid: &u32| tables.iter().any(|it| it.table.remote.oid == *oid);
+            let Some(message) = pgoutput::next(incoming).await? else { continue };
+            let is_read = |oid: &u32| tables.has_read(*oid, transaction.map_or(end, |it| it.lsn));
             let changes_tables = match message {
                 Message::Begin(begin) if begin.lsn >= end => break Some(begin),
                 Message::Sent(lsn) | Message::Commit(lsn) if lsn >= end => break None,
@@ -52,8 +55,7 @@ impl Replay {
                     false
                 }
                 Message::Relation(relation) => {
-                    let same = tables.iter_mut().filter(|it| it.table.remote.oid == relation.oid);
-                    same.for_each(|table| table.describe_later(relation.clone()));
+                    tables.describe_later(&relation);
                     false
                 }
                 Message::Change { table, .. } => is_read(&table),
@@ -61,10 +63,10 @@ impl Replay {
                 Message::Sent(_) | Message::Commit(_) | Message::Other => false,
             };
             if changes_tables && !transaction.is_some_and(|it| witness.is(it)) {
-                return Err(refusal(position, ANOTHER_LOG));
+                return Err(position.another_log());
             }
             is_missing &= !changes_tables;
         };
-        if is_missing { Err(refusal(position, ANOTHER_LOG)) } else { Ok(next) }
+        if is_missing { Err(position.another_log()) } else { Ok(next) }
     }
 }

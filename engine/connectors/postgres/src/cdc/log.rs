@@ -6,25 +6,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use postgres_protocol::escape::escape_identifier;
 use rainstorm_core::Result;
 use rainstorm_core::time::TimestampMs;
 use tokio::sync::watch;
 
 use super::changes::Changes;
+use super::cursor::{Change, Cursor, Tables};
 use super::fingerprint::Guard;
-use super::history::Replay;
-use super::pgoutput::{self, Begin, Message, Relation};
+use super::history::{Replay, Replayed};
+use super::pgoutput::{self, Begin, Relation};
 use super::position::{Evidence, Witness};
 use super::session::{Feedback, Link, Piece, Session};
-use super::slot::confirmed;
+use super::slot::{confirmed, start_command};
 use crate::connection::fields::malformed;
 use crate::connection::replication::{Incoming, Lsn, Outgoing, Replication};
 use crate::connection::{Connection, Server};
 use crate::copy::BATCH_ROWS;
-use crate::error::{of_client, transient};
+use crate::error::of_client;
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How far progress stays behind the server's clock. A transaction reads its commit time before it
 /// enters the log, and an asynchronous commit is flushed even later.
@@ -43,24 +43,10 @@ const HEARTBEAT: &str = "SELECT pg_current_wal_flush_lsn()::text, \
         WHERE s.slot_name::text = $1 AND a.wait_event = 'WaitForStandbyConfirmation')";
 
 /// The end of the log at a time.
-type Heartbeat = (Lsn, TimestampMs);
+pub(super) type Heartbeat = (Lsn, TimestampMs);
 
-/// How far the log has been read.
-#[derive(Default)]
-struct Cursor {
-    /// The position after the last whole transaction.
-    end: Lsn,
-    witness: Witness,
-    /// The transaction that is being read.
-    transaction: Option<Begin>,
-    /// The last two descriptions since the last change. The server describes a partitioned table and
-    /// then the partition, before the partition's first change.
-    described: (Option<u32>, Option<Relation>),
-    /// No later transaction was committed long before this.
-    time: Option<TimestampMs>,
-    /// The number of messages since the last position was sent.
-    unsent: usize,
-}
+/// The tables of a job, and their guard.
+struct JobTables<'a, 'g>(&'a mut [Changes], &'a mut Guard<'g>);
 
 impl Session {
     /// Reads the log from the `witness` on, and passes on the changes from `start` on.
@@ -74,13 +60,9 @@ impl Session {
         let Link { connection, mut replication, guard, .. } = link;
         let (database, feedback) = (Arc::clone(&self.database), Arc::clone(&self.feedback));
         let (server, obstacle) = (&database.server, &feedback.obstacle);
-        let names: Vec<_> =
-            tables.iter().map(|it| escape_identifier(&it.table.publication)).collect();
-        let (slot, names) = (self.position.slot.clone(), names.join(",").replace('\'', "''"));
-        let command = format!(
-            "START_REPLICATION SLOT \"{slot}\" LOGICAL {} (proto_version '1', publication_names '{names}')",
-            Lsn(witness.lsn)
-        );
+        let names: Vec<_> = tables.iter().map(|it| it.table.publication.as_str()).collect();
+        let slot = self.position.slot.clone();
+        let command = start_command(&slot, Lsn(witness.lsn), &names);
         obstacle.watch(server, replication.command(&command)).await?;
         // Nobody else can advance the slot now.
         let confirmed = obstacle.watch(server, confirmed(connection, &self.position)).await?;
@@ -94,7 +76,7 @@ impl Session {
             let replay = Replay { witness, confirmed, end: start };
             let transaction = replay.run(&mut incoming, &mut tables, &self.position).await?;
             is_verified.store(true, Ordering::Relaxed);
-            let cursor = Cursor { end: start, witness, transaction, ..Cursor::default() };
+            let cursor = Cursor::new(start, witness, transaction);
             self.receive(incoming, tables, cursor, guard, latest).await
         };
         tokio::select! {
@@ -117,11 +99,10 @@ impl Session {
         loop {
             let transaction = cursor.transaction;
             // The server answers each heartbeat, so it is never silent for long.
-            match obstacle.watch(server, incoming.next()).await? {
-                (b'd', body) => cursor.apply(pgoutput::parse(body)?, &mut tables, &mut guard)?,
-                (b'c' | b'C', _) => return Err(transient("the server is shutting down")),
-                _ => continue,
-            }
+            let Some(message) = obstacle.watch(server, pgoutput::next(&mut incoming)).await? else {
+                continue;
+            };
+            cursor.apply(message, &mut JobTables(&mut tables, &mut guard))?;
             if let (Some(committed), None) = (transaction, cursor.transaction) {
                 for table in &mut tables {
                     while table.insert_postponed(committed.time)? {
@@ -162,55 +143,43 @@ impl Session {
     }
 }
 
-impl Cursor {
-    fn apply(
-        &mut self,
-        message: Message<'_>,
-        tables: &mut [Changes],
-        guard: &mut Guard<'_>,
-    ) -> Result<()> {
-        fn with_oid(tables: &mut [Changes], oid: u32) -> impl Iterator<Item = &mut Changes> {
-            tables.iter_mut().filter(move |it| it.table.remote.oid == oid)
-        }
-        self.unsent += 1;
-        match (message, self.transaction) {
-            (Message::Sent(end), None) => self.end = self.end.max(end),
-            (Message::Sent(_) | Message::Other, _) => {}
-            (Message::Begin(begin), None) => self.transaction = Some(begin),
-            (Message::Commit(end), Some(begin)) => {
-                (self.end, self.time) = (self.end.max(end), self.time.max(Some(begin.time)));
-                self.transaction = None;
-            }
-            (Message::Relation(relation), Some(begin)) => {
-                with_oid(tables, relation.oid).try_for_each(|table| table.describe(&relation))?;
-                guard.describe(&relation, begin.id)?;
-                self.described.0 = self.described.1.replace(relation).map(|it| it.oid);
-            }
-            (Message::Change { table: oid, values, old_count, is_insertion }, Some(begin)) => {
-                if let (Some(root), Some(partition)) = std::mem::take(&mut self.described)
-                    && root == oid
-                {
-                    guard.describe_partition(root, partition)?;
-                }
-                let (old, new) = values.split_at(old_count);
-                for table in with_oid(tables, oid) {
-                    table.change(old, new, is_insertion, begin.time)?;
-                    self.witness = Witness::of(begin, oid);
-                }
-            }
-            (Message::Truncate(oids), Some(begin)) => {
-                self.described = (None, None);
-                for oid in oids {
-                    guard.truncate(oid, begin.id);
-                    for table in with_oid(tables, oid) {
-                        table.truncate(begin.time)?;
-                        self.witness = Witness::of(begin, oid);
-                    }
-                }
-            }
-            _ => return Err(malformed()),
-        }
-        Ok(())
+impl JobTables<'_, '_> {
+    /// Applies `action` to each declaration of a table, and returns whether there is one.
+    fn each(&mut self, oid: u32, action: impl Fn(&mut Changes) -> Result<()>) -> Result<bool> {
+        let mut declared = self.0.iter_mut().filter(|it| it.table.remote.oid == oid);
+        declared.try_fold(false, |_, table| action(table).map(|()| true))
+    }
+}
+
+impl Tables for JobTables<'_, '_> {
+    fn describe(&mut self, relation: &Relation, transaction: Begin) -> Result<()> {
+        self.each(relation.oid, |table| table.describe(relation))?;
+        self.1.describe(relation, transaction.id)
+    }
+
+    fn describe_partition(&mut self, root: u32, part: Relation, _: Begin) -> Result<()> {
+        self.1.describe_partition(root, part)
+    }
+
+    fn change(&mut self, oid: u32, change: Change<'_>, transaction: Begin) -> Result<bool> {
+        let Change { old, new, is_insertion } = change;
+        self.each(oid, |table| table.change(old, new, is_insertion, transaction.time))
+    }
+
+    fn truncate(&mut self, oid: u32, transaction: Begin) -> Result<bool> {
+        self.1.truncate(oid, transaction.id);
+        self.each(oid, |table| table.truncate(transaction.time))
+    }
+}
+
+impl Replayed for Vec<Changes> {
+    fn has_read(&self, oid: u32, _: Lsn) -> bool {
+        self.iter().any(|it| it.table.remote.oid == oid)
+    }
+
+    fn describe_later(&mut self, relation: &Relation) {
+        let same = self.iter_mut().filter(|it| it.table.remote.oid == relation.oid);
+        same.for_each(|table| table.describe_later(relation.clone()));
     }
 }
 
@@ -218,18 +187,18 @@ impl Cursor {
 ///
 /// A server that shuts down waits for its slots to catch up. It ends the SQL session first, so the
 /// monitor fails and thereby closes the replication.
-struct Monitor<'a> {
-    server: &'a Server,
-    connection: &'a Connection,
-    slot: String,
+pub(super) struct Monitor<'a> {
+    pub(super) server: &'a Server,
+    pub(super) connection: &'a Connection,
+    pub(super) slot: String,
     /// Whether the log has been verified. Advancing the slot earlier would discard the witness.
-    is_verified: &'a AtomicBool,
-    feedback: &'a Feedback,
-    heartbeats: watch::Sender<Option<Heartbeat>>,
+    pub(super) is_verified: &'a AtomicBool,
+    pub(super) feedback: &'a Feedback,
+    pub(super) heartbeats: watch::Sender<Option<Heartbeat>>,
 }
 
 impl Monitor<'_> {
-    async fn run(self, mut outgoing: Outgoing) -> Result<Infallible> {
+    pub(super) async fn run(self, mut outgoing: Outgoing) -> Result<Infallible> {
         let statement = self.connection.prepare(HEARTBEAT).await.map_err(of_client)?;
         let (mut held_at, mut held_heartbeats) = (None, 0);
         loop {

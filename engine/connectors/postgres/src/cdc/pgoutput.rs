@@ -4,7 +4,8 @@ use rainstorm_core::Result;
 use rainstorm_core::time::TimestampMs;
 
 use crate::connection::fields::{Fields, malformed};
-use crate::connection::replication::Lsn;
+use crate::connection::replication::{Incoming, Lsn};
+use crate::error::transient;
 
 /// PostgreSQL counts time from the year 2000.
 const EPOCH_MS: TimestampMs = 946_684_800_000;
@@ -73,8 +74,17 @@ impl<'a> Value<'a> {
     }
 }
 
+/// Waits for the server's next message, and returns it if it belongs to the log. It is cancel safe.
+pub(super) async fn next(incoming: &mut Incoming) -> Result<Option<Message<'_>>> {
+    match incoming.next().await? {
+        (b'd', body) => parse(body).map(Some),
+        (b'c' | b'C', _) => Err(transient("the server is shutting down")),
+        _ => Ok(None),
+    }
+}
+
 /// Parses the body of a `CopyData` message.
-pub(super) fn parse(mut fields: Fields<'_>) -> Result<Message<'_>> {
+fn parse(mut fields: Fields<'_>) -> Result<Message<'_>> {
     if fields.byte()? == b'k' {
         return Ok(Message::Sent(Lsn(fields.u64()?)));
     }

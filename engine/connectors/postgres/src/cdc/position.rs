@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::fingerprint::Fingerprints;
 use super::pgoutput::Begin;
 use super::published::Shape;
+use super::slot::Bookmark;
 use crate::connection::replication::Lsn;
 
 const FORMAT: Format = Format::new("CDC position", 1);
@@ -63,6 +64,33 @@ impl Witness {
     pub(super) fn is(self, transaction: Begin) -> bool {
         self.lsn == transaction.lsn.0
             && self.commit.is_some_and(|(time, _)| time == transaction.time)
+    }
+}
+
+impl Bookmark for Position {
+    const READER: &str = "job";
+
+    fn slot(&self) -> &str {
+        &self.slot
+    }
+
+    fn system(&self) -> &str {
+        &self.system
+    }
+
+    fn lsn(&self) -> Option<Lsn> {
+        self.lsn
+    }
+
+    fn refusal(&self, cause: &str) -> Error {
+        let tables = self.tables.keys().cloned().collect::<Vec<_>>().join(", ");
+        Error::Restore {
+            what: format!("the changes of {tables} from position {}", self.lsn.unwrap_or_default()),
+            reason: format!(
+                "{cause}; REFRESH the view, or start the job without a checkpoint, so that it takes a \
+                 new snapshot"
+            ),
+        }
     }
 }
 

@@ -3,19 +3,17 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use postgres_protocol::escape::escape_identifier;
 use rainstorm_core::{Error, Result};
 use tokio_postgres::error::SqlState;
 
 use super::obstacle::Obstacle;
-use super::position::Position;
 use super::publication::{GENERATED_PREFIX, drop_unused};
 use crate::connection::fields::malformed;
 use crate::connection::replication::{Lsn, Replication};
 use crate::connection::{Connection, RETRY_INTERVAL, Server};
 use crate::error::{Context, of_client, permanent, transient};
 
-pub(super) const ANOTHER_LOG: &str = "the server's log is not the one that the job has read: the \
-    server was restored from a copy, or replaced by a standby that was behind";
 /// The first version whose standbys can keep a copy of a slot.
 const FAILOVER_VERSION: i32 = 17;
 
@@ -127,49 +125,71 @@ impl Slot {
     }
 }
 
+/// A stored position, from which a job or a shared source resumes.
+pub(super) trait Bookmark: Sync {
+    /// What messages call the reader.
+    const READER: &str;
+
+    fn slot(&self) -> &str;
+
+    /// Returns the identifier of the server's data directory.
+    fn system(&self) -> &str;
+
+    fn lsn(&self) -> Option<Lsn>;
+
+    /// Returns the error if the log cannot be read from here.
+    fn refusal(&self, cause: &str) -> Error;
+
+    fn another_log(&self) -> Error {
+        self.refusal(&format!(
+            "the server's log is not the one that the {} has read: the server was restored from a \
+             copy, or replaced by a standby that was behind",
+            Self::READER
+        ))
+    }
+}
+
 /// Checks that the log can still be read from a position.
-pub(super) async fn check_position(
+pub(super) async fn check_position<B: Bookmark>(
     connection: &Connection,
     replication: &mut Replication,
-    position: &Position,
+    position: &B,
 ) -> Result<()> {
-    let Some(lsn) = position.lsn else { return Ok(()) };
+    let Some(lsn) = position.lsn() else { return Ok(()) };
     let (system, end) = identify(replication).await?;
-    if system != position.system {
-        return Err(refusal(position, "the server is not the one that the job has read"));
+    if system != position.system() {
+        let cause = format!("the server is not the one that the {} has read", B::READER);
+        return Err(position.refusal(&cause));
     }
     if end < lsn {
-        return Err(refusal(position, ANOTHER_LOG));
+        return Err(position.another_log());
     }
     confirmed(connection, position).await.map(drop)
 }
 
 /// Returns where the slot of a position is. Fails unless it has the log from that position on.
-pub(super) async fn confirmed(connection: &Connection, position: &Position) -> Result<Lsn> {
-    let name = &position.slot;
+pub(super) async fn confirmed(connection: &Connection, position: &impl Bookmark) -> Result<Lsn> {
+    let name = position.slot();
     let cause = match Slot::find(connection, name).await? {
         None => format!("replication slot '{name}' has been dropped"),
         Some(Slot { invalidation: Some(reason), .. }) => format!(
             "the server has invalidated replication slot '{name}' and removed the log ({reason})"
         ),
-        Some(Slot { confirmed: Some(lsn), .. }) if Some(lsn) <= position.lsn => return Ok(lsn),
+        Some(Slot { confirmed: Some(lsn), .. }) if Some(lsn) <= position.lsn() => return Ok(lsn),
         Some(_) => {
             format!("replication slot '{name}' has passed that position, or was created again")
         }
     };
-    Err(refusal(position, &cause))
+    Err(position.refusal(&cause))
 }
 
-/// Returns the error for a position from which the log cannot be read.
-pub(super) fn refusal(position: &Position, cause: &str) -> Error {
-    let tables = position.tables.keys().cloned().collect::<Vec<_>>().join(", ");
-    Error::Restore {
-        what: format!("the changes of {tables} from position {}", position.lsn.unwrap_or_default()),
-        reason: format!(
-            "{cause}; REFRESH the view, or start the job without a checkpoint, so that it takes a \
-             new snapshot"
-        ),
-    }
+/// Returns the command that reads the changes of these publications from a position on.
+pub(super) fn start_command(slot: &str, from: Lsn, publications: &[&str]) -> String {
+    let names: Vec<_> = publications.iter().map(|name| escape_identifier(name)).collect();
+    let names = names.join(",").replace('\'', "''");
+    format!(
+        "START_REPLICATION SLOT \"{slot}\" LOGICAL {from} (proto_version '1', publication_names '{names}')"
+    )
 }
 
 /// A slot that is to be created.
