@@ -24,7 +24,9 @@ const COLUMNS: &str = "SELECT a.attname::text, a.atttypid, a.atttypmod, \
         WHERE i.indrelid = a.attrelid AND i.indisunique AND NOT i.indimmediate \
         AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) \
         AND (i.indisprimary OR NOT EXISTS (SELECT FROM pg_index p \
-            WHERE p.indrelid = a.attrelid AND p.indisprimary))) \
+            WHERE p.indrelid = a.attrelid AND p.indisprimary))), \
+    a.attnum, greatest(a.atttypmod, t.typtypmod, e.typtypmod), \
+    greatest(a.attndims, t.typndims), e.typdelim::text \
     FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid \
     JOIN pg_type b ON b.oid = coalesce(nullif(t.typbasetype, 0), t.oid) \
     LEFT JOIN pg_type e ON e.typarray = b.oid \
@@ -56,9 +58,36 @@ pub(crate) struct RemoteColumn {
     /// Whether it is in a deferrable primary key, or in a deferrable unique constraint of a table
     /// that has no primary key.
     pub(crate) is_deferrable_key: bool,
+    /// `pg_attribute.attnum`.
+    pub(crate) number: i16,
+    /// The oid and the modifier of its type or its elements, without a domain.
+    pub(crate) scalar_type: (u32, i32),
+    /// The number of dimensions with which an array is declared, or zero if they are not known.
+    pub(crate) dimensions: i32,
+    /// The character between the elements of an array.
+    pub(crate) delimiter: Option<String>,
 }
 
 impl RemoteColumn {
+    /// Returns the columns of a table, in their order.
+    pub(crate) async fn all(connection: &Connection, table: u32) -> Result<Vec<Self>> {
+        let columns = connection.query(COLUMNS, &[&table]).await.map_err(of_client)?;
+        let columns = columns.iter().map(|column| Self {
+            name: column.get(0),
+            type_id: (column.get(1), column.get(2)),
+            type_name: column.get(3),
+            remote_type: RemoteType::of(column.get(4), column.get(5)),
+            is_generated: column.get(6),
+            is_key: column.get(7),
+            is_deferrable_key: column.get(8),
+            number: column.get(9),
+            scalar_type: (column.get(4), column.get(10)),
+            dimensions: column.get(11),
+            delimiter: column.get(12),
+        });
+        Ok(columns.collect())
+    }
+
     pub(crate) fn quoted(&self) -> String {
         escape_identifier(&self.name)
     }
@@ -96,23 +125,13 @@ impl RemoteTable {
             )));
         };
         let oid: u32 = table.get(0);
-        let columns = connection.query(COLUMNS, &[&oid]).await.map_err(of_client)?;
-        let columns = columns.iter().map(|column| RemoteColumn {
-            name: column.get(0),
-            type_id: (column.get(1), column.get(2)),
-            type_name: column.get(3),
-            remote_type: RemoteType::of(column.get(4), column.get(5)),
-            is_generated: column.get(6),
-            is_key: column.get(7),
-            is_deferrable_key: column.get(8),
-        });
         Ok(Self {
             oid,
             name: table.get(1),
             kind: table.get(2),
             identity: table.get(3),
             estimated_rows: table.get(4),
-            columns: columns.collect(),
+            columns: RemoteColumn::all(connection, oid).await?,
         })
     }
 

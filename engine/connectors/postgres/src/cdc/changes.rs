@@ -332,6 +332,11 @@ pub(super) fn changed(table: &str, what: impl std::fmt::Display) -> Error {
     ))
 }
 
+/// Returns the error for a change that a shared source cannot follow. The leader adds the remedy.
+pub(super) fn incompatible(table: &str, what: impl std::fmt::Display) -> Error {
+    permanent(format!("{table} has changed: {what}"))
+}
+
 /// Returns the error for a table that is not the one with which the job began.
 pub(super) fn replaced(table: &str) -> Error {
     permanent(format!(

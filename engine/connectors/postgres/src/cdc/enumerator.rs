@@ -17,7 +17,8 @@ use super::publication::{Subscriber, drop_if_harmful};
 use super::published::PublishedTable;
 use super::reader::LogReader;
 use super::slot::{
-    Slot, check_capacity, check_position, check_server, drop_invalidated, identify, new_name,
+    Slot, check_capacity, check_position, check_server, drop_invalidated, identify, lease_name,
+    new_name,
 };
 use super::warnings;
 use crate::catalog::quoted;
@@ -124,7 +125,7 @@ impl SplitEnumerator for LogEnumerator {
     fn lease(&self, splits: &[Split]) -> Option<Lease> {
         let Position { slot, is_own, system, .. } =
             Position::decode(&splits.first()?.position).ok()?;
-        let name = format!("replication slot '{slot}' of PostgreSQL system {system}");
+        let name = lease_name(&slot, &system);
         let mut options = self.database.server_options.clone();
         options.insert(SLOT.key.to_owned(), slot);
         (!self.database.is_temporary).then_some(Lease { name, options, is_new: is_own })

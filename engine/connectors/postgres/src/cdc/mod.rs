@@ -5,12 +5,16 @@
 //! `session`, which copies the `snapshot` and then follows the `log`. Both turn rows into `changes`.
 //! A session that resumes verifies the server's `history`, and the `fingerprint` of each table reveals
 //! the changes that the log does not show.
+//!
+//! A shared source is a `mirror`, which the leader reads with the same mechanisms.
 
 mod changes;
+mod cursor;
 mod enumerator;
 mod fingerprint;
 mod history;
 mod log;
+mod mirror;
 mod obstacle;
 mod options;
 mod pgoutput;
@@ -29,6 +33,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, TimeUnit};
 use futures::future::BoxFuture;
 use rainstorm_core::Result;
+use rainstorm_core::connector::upstream::Upstream;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SourceMode, SourceRef, TableOptions, enumerated,
 };
@@ -90,6 +95,15 @@ impl Connector for PostgresCdc {
         Some(COMMIT_TIME)
     }
 
+    fn upstream(
+        &self,
+        options: &Values,
+        id: &str,
+        context: &ConnectorContext,
+    ) -> OptionResult<Arc<dyn Upstream>> {
+        Ok(Arc::new(mirror::Mirror::parse(options, id, context)?))
+    }
+
     fn release(
         &self,
         options: Values,
@@ -97,7 +111,12 @@ impl Connector for PostgresCdc {
     ) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let name = options.get(options::SLOT.key).cloned().unwrap_or_default();
-            slot::release(&options::server(&options, &context)?, &name).await
+            let server = options::server(&options, &context)?;
+            slot::release(&server, &name).await?;
+            match options.get(options::PUBLICATION.key) {
+                Some(publication) => mirror::drop_publication(&server, publication).await,
+                None => Ok(()),
+            }
         })
     }
 

@@ -37,7 +37,7 @@ pub(super) const STARTUP: OptionSpec = OptionSpec::new(
     "Whether the existing rows are read first, or only the changes.",
 )
 .or("initial");
-const PUBLICATION: OptionSpec = string(
+pub(super) const PUBLICATION: OptionSpec = string(
     "debezium.publication.name",
     "An existing publication of the table. Without it, one is created, which needs the table's owner.",
 );
@@ -85,7 +85,7 @@ pub(super) const ALL: &[OptionSpec] = &[
 ];
 
 /// Returns the options that say how to reach the server, under their own names.
-fn of_server(options: &Values) -> Values {
+pub(super) fn of_server(options: &Values) -> Values {
     let own = [HOST, PORT, USERNAME, PASSWORD, DATABASE, SSL_MODE, SSL_ROOT_CERTIFICATE];
     let value = |option: &OptionSpec| {
         let other_name = || options.get(&format!("debezium.database.{}", option.key));
@@ -105,6 +105,15 @@ pub(super) fn server(options: &Values, context: &ConnectorContext) -> OptionResu
         tls: Tls::parse(&options)?,
         context: context.clone(),
     })
+}
+
+/// Returns the slot that `slot.name` names.
+pub(super) fn slot(options: &Options) -> OptionResult<Option<String>> {
+    let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_';
+    let slot = |name: &str| {
+        ((1..64).contains(&name.len()) && name.bytes().all(is_allowed)).then(|| name.to_owned())
+    };
+    options.parsed(&SLOT, "up to 63 lower-case letters, digits and underscores", slot)
 }
 
 /// One table of a source, as it is declared.
@@ -129,10 +138,6 @@ impl DeclaredTable {
     ) -> OptionResult<Self> {
         let policy = ErrorPolicy::of(options)?;
         let options = Options::new(options);
-        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_';
-        let slot = |name: &str| {
-            ((1..64).contains(&name.len()) && name.bytes().all(is_allowed)).then(|| name.to_owned())
-        };
         Ok(Self {
             name: [options.string(&SCHEMA).unwrap_or_default(), options.required(&TABLE, OWNER)?]
                 .map(str::to_owned),
@@ -140,11 +145,7 @@ impl DeclaredTable {
             is_lookup,
             has_snapshot: options.choice(&STARTUP)? == Some("initial"),
             publication: options.string(&PUBLICATION).map(str::to_owned),
-            slot: options.parsed(
-                &SLOT,
-                "up to 63 lower-case letters, digits and underscores",
-                slot,
-            )?,
+            slot: slot(&options)?,
             policy,
         })
     }

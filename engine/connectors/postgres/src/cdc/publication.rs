@@ -5,7 +5,7 @@
 //! dropped only under that lock, and only if none of our slots exists.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
-use rainstorm_core::Result;
+use rainstorm_core::{Error, Result};
 use tokio_postgres::error::SqlState;
 
 use super::published::PublishedTable;
@@ -14,11 +14,15 @@ use crate::error::{Context, of_client, permanent, transient};
 
 /// The beginning of the names that Rainstorm generates for slots.
 pub(super) const GENERATED_PREFIX: &str = "rainstorm_";
+/// The beginning of the names of a shared source's slot and publication.
+pub(super) const SOURCE_PREFIX: &str = "rainstorm_source_";
+/// The comment on the publication of a shared source that has created its slot, whose name follows.
+pub(super) const SOURCE_COMMENT: &str = "Rainstorm drops this publication together with the slot ";
 /// The keys of two advisory locks. The first number is "rain" in ASCII.
 const STARTING: &str = "1918986606, 1";
 const CHANGING: &str = "1918986606, 2";
 /// Begins a transaction that waits neither long for a lock nor for a synchronous standby.
-const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
+pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
     SET LOCAL synchronous_commit = local";
 /// The comment on a publication. The slots that `slot.name` has named follow it.
 const COMMENT: &str = "Rainstorm drops this publication after its last slot. Named slots:";
@@ -37,9 +41,12 @@ const OWN: &str = "SELECT p.pubname::text, obj_description(p.oid, 'pg_publicatio
     AND pg_has_role(p.pubowner, 'USAGE') AND NOT EXISTS (SELECT FROM pg_publication_rel r \
         WHERE r.prpubid = p.oid AND p.pubname::text <> 'rainstorm_' || r.prrelid::text)";
 /// The slots that could read a publication, each with whether its reader, if any, is Rainstorm.
+/// Those of shared sources, with the prefix `$1` or in a comment `$2`, read none of them.
 const SLOTS: &str = "SELECT s.slot_name::text, a.application_name = 'rainstorm' \
     FROM pg_replication_slots s LEFT JOIN pg_stat_activity a ON a.pid = s.active_pid \
-    WHERE s.database = current_database() AND s.plugin = 'pgoutput'";
+    WHERE s.database = current_database() AND s.plugin = 'pgoutput' \
+    AND NOT starts_with(s.slot_name::text, $1) AND NOT EXISTS (SELECT FROM pg_publication p \
+        WHERE obj_description(p.oid, 'pg_publication') = $2::text || s.slot_name::text)";
 
 /// A publication that Rainstorm has created.
 struct OwnPublication {
@@ -68,7 +75,8 @@ impl OwnPublication {
     async fn unused(connection: &Connection) -> Result<Vec<Self>> {
         let mut own = Self::all(connection).await?;
         let mut has_unknown_slot = false;
-        for row in connection.query(SLOTS, &[]).await.map_err(of_client)? {
+        let slots = connection.query(SLOTS, &[&SOURCE_PREFIX, &SOURCE_COMMENT]).await;
+        for row in slots.map_err(of_client)? {
             let (slot, is_read_by_us): (String, Option<bool>) = (row.get(0), row.get(1));
             let is_named = own.iter().flat_map(|it| &it.named_slots).any(|it| it.contains(&slot));
             if slot.starts_with(GENERATED_PREFIX) || is_named || is_read_by_us == Some(true) {
@@ -133,30 +141,16 @@ impl Subscriber<'_> {
 
     async fn check_or_create(&self, table: &PublishedTable) -> Result<()> {
         let (name, publication) = (&table.remote.name, escape_identifier(&table.publication));
-        let found = self.connection.query_opt(IS_COMPLETE, &[&table.publication, name]).await;
-        match found.map_err(of_client)? {
-            Some(row) if row.get(0) => return Ok(()),
-            Some(_) => {
-                return Err(permanent(format!(
-                    "publication {publication} does not have all changes of {name}; it must \
-                     publish insert, update, delete and truncate without a row filter, and for a \
-                     partitioned table set publish_via_partition_root"
-                )));
-            }
+        match is_complete(self.connection, &table.publication, name).await? {
+            Some(true) => return Ok(()),
+            Some(false) => return Err(permanent(incomplete(&table.publication, name))),
             None => {}
         }
         if let Some(harm) = table.harm(self.connection).await? {
             return Err(permanent(harm));
         }
-        let generated = if self.version >= GENERATED_COLUMNS_VERSION {
-            ", publish_generated_columns = stored"
-        } else {
-            ""
-        };
-        let create = format!(
-            "CREATE PUBLICATION {publication} FOR TABLE ONLY {name} \
-             WITH (publish_via_partition_root = true{generated})"
-        );
+        let settings = settings(self.version);
+        let create = format!("CREATE PUBLICATION {publication} FOR TABLE ONLY {name} {settings}");
         if !(self.is_new && table.has_own_publication) {
             let first = if table.has_own_publication {
                 String::new()
@@ -169,17 +163,50 @@ impl Subscriber<'_> {
             )));
         }
         let statements = format!("{create}; {}", comment(&publication, &[]));
-        let Err(error) = self.connection.batch_execute(&statements).await else { return Ok(()) };
-        let is = |state: SqlState| error.code() == Some(&state);
-        let error = if is(SqlState::LOCK_NOT_AVAILABLE) {
-            transient(format!("waiting for an open transaction that has locked {name}"))
-        } else if is(SqlState::DUPLICATE_OBJECT) || is(SqlState::UNIQUE_VIOLATION) {
-            // A job of an older release, which takes no lock, was faster.
-            transient(error)
-        } else {
-            of_client(error)
-        };
-        Err(error).during(format_args!("run {create}"))
+        let created = self.connection.batch_execute(&statements).await;
+        created.map_err(|error| of_change(error, name)).during(format_args!("run {create}"))
+    }
+}
+
+/// Returns whether a publication has all changes of a table, if the publication exists.
+pub(super) async fn is_complete(
+    connection: &Connection,
+    publication: &str,
+    table: &str,
+) -> Result<Option<bool>> {
+    let found = connection.query_opt(IS_COMPLETE, &[&publication, &table]).await;
+    Ok(found.map_err(of_client)?.map(|row| row.get(0)))
+}
+
+/// Explains that a publication is not [complete](is_complete).
+pub(super) fn incomplete(publication: &str, table: &str) -> String {
+    format!(
+        "publication {} does not have all changes of {table}; it must publish insert, update, \
+         delete and truncate without a row filter, and for a partitioned table set \
+         publish_via_partition_root",
+        escape_identifier(publication)
+    )
+}
+
+/// Returns the WITH clause of our publications on a server with this major version.
+pub(super) fn settings(version: i32) -> &'static str {
+    if version >= GENERATED_COLUMNS_VERSION {
+        "WITH (publish_via_partition_root = true, publish_generated_columns = stored)"
+    } else {
+        "WITH (publish_via_partition_root = true)"
+    }
+}
+
+/// Converts the error of a statement that changes a publication, and that needs a lock on `object`.
+pub(super) fn of_change(error: tokio_postgres::Error, object: &str) -> Error {
+    let is = |state: SqlState| error.code() == Some(&state);
+    if is(SqlState::LOCK_NOT_AVAILABLE) {
+        transient(format!("waiting for an open transaction that has locked {object}"))
+    } else if is(SqlState::DUPLICATE_OBJECT) || is(SqlState::UNIQUE_VIOLATION) {
+        // A former leader was faster, or a job of an older release, which takes no lock.
+        transient(error)
+    } else {
+        of_client(error)
     }
 }
 

@@ -257,6 +257,11 @@ pub(super) async fn enable_failover(
     Ok(())
 }
 
+/// Returns the name of the lease on a slot of the server with this identifier.
+pub(super) fn lease_name(slot: &str, system: &str) -> String {
+    format!("replication slot '{slot}' of PostgreSQL system {system}")
+}
+
 /// Returns a name that no slot has.
 pub(super) fn new_name() -> String {
     format!("{GENERATED_PREFIX}{}", rainstorm_base::ids::unique_id().simple())

@@ -134,6 +134,8 @@ pub(crate) struct RowDecoder {
     rows: usize,
     bytes: usize,
     policy: ErrorPolicy,
+    /// Whether the types are inferred. Nobody has then asked for rounding, or can declare another type.
+    is_inferred: bool,
     rejected: Vec<RejectedRow>,
 }
 
@@ -147,8 +149,14 @@ impl RowDecoder {
             rows: 0,
             bytes: 0,
             policy: ErrorPolicy::default(),
+            is_inferred: false,
             rejected: Vec::new(),
         }
+    }
+
+    /// Creates a decoder for inferred types, which fails instead of rounding a `numeric`.
+    pub(crate) fn inferred(schema: &SchemaRef, table: &str) -> Self {
+        Self { is_inferred: true, ..Self::new(schema, table) }
     }
 
     /// Makes values that do not fit NULL, or rejects their rows, if the policy says so.
@@ -171,12 +179,18 @@ impl RowDecoder {
         for index in 0..self.columns.len() {
             let text = value(index).filter(|it| !nulls_misfits || self.columns[index].fits(it));
             self.bytes += text.map_or(0, <[u8]>::len);
-            let is_allowed = text.is_some() || !is_whole || self.schema.field(index).is_nullable();
+            let field = self.schema.field(index);
+            let is_allowed = match text {
+                Some(text) => !(self.is_inferred && parse::is_rounded(text, field.data_type())),
+                None => !is_whole || field.is_nullable(),
+            };
             if !is_allowed || self.columns[index].push(text).is_none() {
-                let misfit = self.misfit(index, text);
-                return Err(permanent(format!(
-                    "{misfit}, or set 'on-error' or 'dead-letter.table'"
-                )));
+                let options = if self.is_inferred {
+                    ""
+                } else {
+                    ", or set 'on-error' or 'dead-letter.table'"
+                };
+                return Err(permanent(self.misfit(index, text) + options));
             }
         }
         self.rows += 1;
@@ -223,10 +237,16 @@ impl RowDecoder {
     #[cold]
     fn misfit(&self, column: usize, text: Option<&[u8]>) -> String {
         let field = self.schema.field(column);
+        let remedy = if self.is_inferred {
+            "correct the value; or change the column in PostgreSQL to a type that holds it, such as \
+             text or a numeric with more digits, then remove the table from the source and add it again"
+        } else {
+            "declare a wider type, or STRING"
+        };
         let problem = match text {
             None => "is NULL, but is declared NOT NULL or as a part of the PRIMARY KEY; correct the declaration".to_owned(),
             Some(text) => format!(
-                "has the value '{}', which does not fit {}; declare a wider type, or STRING",
+                "has the value '{}', which does not fit {}; {remedy}",
                 String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES)]),
                 type_sql(field.data_type())
             ),

@@ -2,6 +2,7 @@
 
 mod decode;
 mod encode;
+mod infer;
 mod parse;
 
 use arrow::datatypes::{DataType, Schema};
@@ -12,6 +13,7 @@ use tokio_postgres::types::Type;
 
 pub(crate) use self::decode::RowDecoder;
 pub(crate) use self::encode::{TextEncoder, write_element};
+pub(crate) use self::infer::infer;
 
 /// A family of PostgreSQL's types with one text format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

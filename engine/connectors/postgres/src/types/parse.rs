@@ -70,6 +70,21 @@ fn decimal(text: &[u8], precision: u8, scale: usize) -> Option<i128> {
     })
 }
 
+/// Returns whether a value is a `numeric`, or has one, that [`fixed`] would round.
+pub(super) fn is_rounded(text: &[u8], data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Decimal128(_, scale) => split(text, b'.').is_some_and(|(_, fraction)| {
+            fraction.iter().skip(*scale as usize).any(|digit| *digit != b'0')
+        }),
+        DataType::List(item) if matches!(item.data_type(), DataType::Decimal128(..)) => {
+            let is_exact =
+                |it: Option<&[u8]>| it.is_none_or(|it| !is_rounded(it, item.data_type()));
+            elements(text, |element| is_exact(element).then_some(())).is_none()
+        }
+        _ => false,
+    }
+}
+
 /// Returns the days since 1970. Infinity and years before Christ do not fit.
 fn date(text: &[u8]) -> Option<i32> {
     let (year, [b'-', m0, m1, b'-', d0, d1]) = text.split_last_chunk()? else { return None };

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::guard::Guard;
+pub(super) use self::guard::{Guard, Mirrored, Statements, await_visibility};
 use super::changes::keeps_values;
 use super::published::TREE;
 use crate::types::Family;
@@ -120,6 +120,25 @@ fn statement(version: i32) -> String {
 }
 
 impl Fingerprint {
+    pub(super) fn column_names(&self) -> impl Iterator<Item = &String> {
+        self.columns.keys()
+    }
+
+    pub(super) fn has_column_number(&self, number: i16) -> bool {
+        self.columns.values().any(|column| column.number == number as usize)
+    }
+
+    /// Returns whether the table has the same partitions as in `old`, and none was rewritten.
+    pub(super) fn has_files_of(&self, old: &Self) -> bool {
+        let file = |(oid, part): (&u32, &Part)| (*oid, part.file);
+        self.parts.iter().map(file).eq(old.parts.iter().map(file))
+    }
+
+    /// Returns whether `old` should be replaced, because transaction ids wrap around.
+    pub(super) fn outdates(&self, old: &Self) -> bool {
+        self.horizon.wrapping_sub(old.horizon).cast_signed() > 1 << 27
+    }
+
     /// Describes a difference from `old` that the log does not show, if the catalog proves one. Only
     /// the columns that are `read` matter.
     fn loss_since(&self, old: &Self, read: &BTreeSet<String>) -> Option<String> {

@@ -1,0 +1,418 @@
+//! Follows the log for the subscriptions of a source.
+//!
+//! A task reads the log, so the connection stays alive between the leader's calls. An ordinary commit
+//! is passed on without any query. A table is checked if the log describes or truncates it, or if its
+//! digest changes. The digests are read twice a second, on another connection.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use rainstorm_core::connector::upstream::{Log, LogEvent, Revision, Subscription, TransactionId};
+use rainstorm_core::{Error, Result};
+use tokio::sync::{mpsc, watch};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::catalog::{Catalog, Digests};
+use super::stored::{SourcePosition, State};
+use super::table::Table;
+use super::writers::POLL_INTERVAL;
+use super::{Source, lock};
+use crate::cdc::changes::incompatible;
+use crate::cdc::cursor::{Change, Cursor, Tables};
+use crate::cdc::fingerprint::await_visibility;
+use crate::cdc::history::{Replay, Replayed};
+use crate::cdc::log::{HEARTBEAT_INTERVAL, Heartbeat, Monitor};
+use crate::cdc::pgoutput::{self, Begin, Relation};
+use crate::cdc::position::Witness;
+use crate::cdc::session::Feedback;
+use crate::cdc::slot::{Slot, check_position, confirmed, start_command};
+use crate::connection::replication::{Incoming, Lsn, Replication};
+use crate::copy::BATCH_ROWS;
+use crate::error::{of_client, transient};
+
+/// How often a busy slot is looked at before that is an error. The server notices within a moment
+/// that the previous log has been dropped.
+const BUSY_ATTEMPTS: usize = 100;
+
+type Events = Vec<LogEvent>;
+
+/// Checks the server and the slot, and starts to read.
+pub(super) async fn follow(
+    source: &Arc<Source>,
+    mut position: SourcePosition,
+    subscriptions: Vec<Subscription>,
+) -> Result<Box<dyn Log>> {
+    let (server, mut tables) = (&source.server, Vec::new());
+    for subscription in subscriptions {
+        let state = State::decode(&subscription.state)?;
+        lock(&source.subscribed).insert((subscription.name.clone(), state.oid));
+        tables.push((subscription, state));
+    }
+    let (checks, watches, mut replication) = tokio::try_join!(
+        Box::pin(Catalog::connect(server)),
+        Box::pin(Catalog::connect(server)),
+        Box::pin(Replication::connect(server))
+    )?;
+    check_position(&checks, &mut replication, &position).await?;
+    for _ in 0..BUSY_ATTEMPTS {
+        if Slot::find(&checks, &position.slot).await?.is_none_or(|slot| slot.user.is_none()) {
+            break;
+        }
+        server.context.clock.sleep(POLL_INTERVAL).await;
+    }
+    let Witness { lsn, commit } = position.witness;
+    let is_read = |(_, oid): (_, u32)| {
+        tables.iter().any(|(_, state)| state.oid == oid && state.is_followed && state.from <= lsn)
+    };
+    // The table that the witness has changed may have been removed since.
+    if !commit.is_none_or(is_read) {
+        position.witness = Witness::none_before(Lsn(position.lsn));
+    }
+    let from = Lsn(position.witness.lsn);
+    replication.command(&start_command(&position.slot, from, &[&source.publication.name])).await?;
+    // Nobody else can advance the slot now.
+    let confirmed = confirmed(&checks, &position).await?;
+    let (feedback, (sender, received)) = (Arc::<Feedback>::default(), mpsc::channel(1));
+    let session = Session {
+        source: Arc::clone(source),
+        feedback: Arc::clone(&feedback),
+        replay: Replay { witness: position.witness, confirmed, end: Lsn(position.lsn) },
+        position,
+        checks,
+        watches,
+        sender,
+    };
+    let task = tokio::spawn(async move {
+        if let Err(error) = Box::pin(session.run(replication, tables)).await {
+            drop(session.sender.send(Err(error)).await);
+        }
+    });
+    Ok(Box::new(SourceLog {
+        source: Arc::clone(source),
+        feedback,
+        received,
+        ready: VecDeque::new(),
+        _task: AbortOnDropHandle::new(task),
+    }))
+}
+
+struct SourceLog {
+    source: Arc<Source>,
+    feedback: Arc<Feedback>,
+    received: mpsc::Receiver<Result<Events>>,
+    ready: VecDeque<LogEvent>,
+    _task: AbortOnDropHandle<()>,
+}
+
+#[async_trait]
+impl Log for SourceLog {
+    async fn next(&mut self) -> Result<LogEvent> {
+        loop {
+            if let Some(event) = self.ready.pop_front() {
+                return Ok(event);
+            }
+            let events = self.received.recv().await;
+            self.ready = events.ok_or_else(|| transient("PostgreSQL's log was closed"))??.into();
+        }
+    }
+
+    fn confirm(&mut self, position: &str) {
+        if let Ok(position) = SourcePosition::decode(position) {
+            self.feedback.committed.send_modify(|lsn| *lsn = Lsn(position.lsn).max(*lsn));
+        }
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        self.feedback.obstacle.describe(&self.source.server)
+    }
+}
+
+/// The task that reads the log.
+struct Session {
+    source: Arc<Source>,
+    feedback: Arc<Feedback>,
+    /// The position at which it began.
+    position: SourcePosition,
+    replay: Replay,
+    /// The connection for the checks, for which the log waits.
+    checks: Catalog,
+    /// The connection for the heartbeats and the digests, for which it does not.
+    watches: Catalog,
+    sender: mpsc::Sender<Result<Events>>,
+}
+
+impl Session {
+    /// Reads until a revision or an error.
+    async fn run(
+        &self,
+        replication: Replication,
+        tables: Vec<(Subscription, State)>,
+    ) -> Result<()> {
+        let Replication { mut incoming, outgoing } = replication;
+        let mut followed = Followed::new(self, tables);
+        let oids: Vec<_> = followed.indices.keys().copied().collect();
+        let (digests, polled) =
+            watch::channel(self.watches.digests(&oids, &self.source.publication).await?);
+        let ((heartbeats, beats), is_verified) = (watch::channel(None), &AtomicBool::new(false));
+        let monitor = Monitor {
+            server: &self.source.server,
+            connection: &self.watches,
+            slot: self.position.slot.clone(),
+            is_verified,
+            feedback: &self.feedback,
+            heartbeats,
+        };
+        let read = async {
+            let transaction = self.replay.run(&mut incoming, &mut followed, &self.position).await?;
+            is_verified.store(true, Ordering::Relaxed);
+            let cursor = Cursor::new(self.replay.end, self.replay.witness, transaction);
+            self.receive(incoming, followed, cursor, polled, beats).await
+        };
+        tokio::select! {
+            ended = read => ended,
+            Err(error) = monitor.run(outgoing) => Err(error),
+            Err(error) = self.poll(&oids, &digests) => Err(error),
+        }
+    }
+
+    /// Reads the digests again whenever a transaction has ended on the server.
+    async fn poll(&self, oids: &[u32], digests: &watch::Sender<Digests>) -> Result<Infallible> {
+        let statement = self.watches.prepare("SELECT txid_current_snapshot()::text").await;
+        let (statement, mut known) = (statement.map_err(of_client)?, String::new());
+        loop {
+            self.source.server.context.clock.sleep(HEARTBEAT_INTERVAL).await;
+            let snapshot = self.watches.query_one(&statement, &[]).await.map_err(of_client)?.get(0);
+            if std::mem::replace(&mut known, snapshot) != known {
+                let new = self.watches.digests(oids, &self.source.publication).await?;
+                digests.send_if_modified(|old| std::mem::replace(old, new) != *old);
+            }
+        }
+    }
+
+    async fn receive(
+        &self,
+        mut incoming: Incoming,
+        mut followed: Followed<'_>,
+        mut cursor: Cursor,
+        mut polled: watch::Receiver<Digests>,
+        mut heartbeats: watch::Receiver<Option<Heartbeat>>,
+    ) -> Result<()> {
+        let (server, obstacle) = (&self.source.server, &self.feedback.obstacle);
+        let (mut last_end, mut last_beat) = (None, None);
+        let (mut has_new_digests, mut is_past_end) = (true, false);
+        polled.mark_changed();
+        while followed.revision.is_none() {
+            // The server answers each heartbeat, so it is never silent for long.
+            tokio::select! {
+                biased;
+                message = obstacle.watch(server, pgoutput::next(&mut incoming)) => {
+                    message?.map_or(Ok(()), |message| cursor.apply(message, &mut followed))?;
+                }
+                _ = polled.changed() => has_new_digests = true,
+            }
+            if followed.revision.is_none() && !followed.events.is_empty() {
+                self.send(std::mem::take(&mut followed.events)).await?;
+                is_past_end = true;
+            }
+            let is_due = is_past_end || cursor.unsent >= BATCH_ROWS;
+            if followed.revision.is_some()
+                || cursor.transaction.is_some()
+                || (!is_due && incoming.has_message()?)
+            {
+                continue;
+            }
+            let beat = *heartbeats.borrow_and_update();
+            let is_beat = std::mem::replace(&mut last_beat, beat) != beat;
+            let digests =
+                (std::mem::take(&mut has_new_digests) || is_beat).then(|| polled.borrow().clone());
+            let check = self.check(&mut followed, cursor.end, digests.as_ref(), is_beat);
+            obstacle.watch(server, check).await?;
+            let has_doubt = followed.tables.iter().any(|table| table.guard.has_doubt());
+            let has_news = is_beat || last_end != Some(cursor.end);
+            if has_news && !has_doubt && followed.revision.is_none() {
+                let (lsn, witness) = (cursor.end.0, cursor.witness);
+                let position = SourcePosition { lsn, witness, ..self.position.clone() };
+                self.send(followed.end(position.encode())?).await?;
+                (last_end, is_past_end, cursor.unsent) = (Some(cursor.end), false, 0);
+            }
+        }
+        let revised = followed.revision.map(|(index, it)| LogEvent::Revised(index, it));
+        self.send(Vec::from_iter(revised)).await
+    }
+
+    /// Checks the tables that the log or the `polled` digests call in question. At a heartbeat it
+    /// also checks the next table in turn, since probes are most exact with a recent fingerprint.
+    async fn check(
+        &self,
+        followed: &mut Followed<'_>,
+        read: Lsn,
+        polled: Option<&Digests>,
+        is_beat: bool,
+    ) -> Result<()> {
+        followed.beats += usize::from(is_beat);
+        let turn = followed.beats.checked_rem(followed.tables.len()).filter(|_| is_beat);
+        let is_due = |(index, table): &(usize, &mut Table<'_>)| {
+            let has_changed = |digests: &Digests| table.needs_check(digests.get(&table.state.oid));
+            table.guard.is_due_at(read) || polled.is_some_and(has_changed) || turn == Some(*index)
+        };
+        let due: Vec<_> = followed.tables.iter_mut().enumerate().filter(is_due).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
+        let unchecked: Vec<_> = due.iter().filter_map(|(_, it)| it.guard.unchecked()).collect();
+        let is_visible = unchecked.is_empty()
+            || await_visibility(&self.source.server, &self.checks, &unchecked).await?;
+        let oids: Vec<_> = due.iter().map(|(_, table)| table.state.oid).collect();
+        let digests = self.checks.digests(&oids, &self.source.publication).await?;
+        for (index, table) in due {
+            table.guard.end_wait(is_visible);
+            if turn == Some(index) || table.needs_check(digests.get(&table.state.oid)) {
+                let checked = Box::pin(table.check(read)).await;
+                if let Some(revision) = checked.or_else(|error| of_error(error).map(Some))? {
+                    followed.revision = Some((index, revision));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&self, events: Events) -> Result<()> {
+        self.sender.send(Ok(events)).await.map_err(|_| Error::Cancelled)
+    }
+}
+
+/// Converts an error about one table, unless it is transient.
+fn of_error(error: Error) -> Result<Revision> {
+    match error {
+        Error::External { message, is_transient: false } => Ok(Revision::Incompatible(message)),
+        other => Err(other),
+    }
+}
+
+/// The subscriptions, and what the log has had for them.
+struct Followed<'a> {
+    tables: Vec<Table<'a>>,
+    /// The subscriptions to each table, by oid.
+    indices: BTreeMap<u32, Vec<usize>>,
+    /// The last transaction that had a change, with its id as a text.
+    transaction: (u32, TransactionId),
+    /// The events that do not wait for the next end.
+    events: Events,
+    revision: Option<(usize, Revision)>,
+    /// The number of heartbeats so far.
+    beats: usize,
+}
+
+impl<'a> Followed<'a> {
+    fn new(session: &'a Session, subscriptions: Vec<(Subscription, State)>) -> Self {
+        let (mut tables, mut indices) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for (subscription, state) in subscriptions {
+            indices.entry(state.oid).or_default().push(tables.len());
+            let start = session.replay.end;
+            tables.push(Table::new(&session.source, &session.checks, subscription, state, start));
+        }
+        let transaction = (0, "0".into());
+        Self { tables, indices, transaction, events: Vec::new(), revision: None, beats: 0 }
+    }
+
+    fn id(&mut self, transaction: Begin) -> TransactionId {
+        if self.transaction.0 != transaction.id {
+            self.transaction = (transaction.id, transaction.id.to_string().into());
+        }
+        Arc::clone(&self.transaction.1)
+    }
+
+    /// Applies `action` to each subscription to a table that reads a transaction, and returns whether
+    /// there is one. A permanent error becomes the revision.
+    fn each(
+        &mut self,
+        oid: u32,
+        transaction: Begin,
+        action: impl Fn(usize, &mut Table<'a>, &mut Events) -> Result<()>,
+    ) -> Result<bool> {
+        let mut is_read = false;
+        for index in self.indices.get(&oid).into_iter().flatten() {
+            let table = &mut self.tables[*index];
+            if table.reads(transaction.lsn) && self.revision.is_none() {
+                is_read = true;
+                if let Err(error) = action(*index, table, &mut self.events) {
+                    self.revision = Some((*index, of_error(error)?));
+                }
+            }
+        }
+        Ok(is_read)
+    }
+
+    /// Returns the collected changes, and the end that follows them.
+    fn end(&mut self, position: String) -> Result<Events> {
+        let (mut events, mut states) = (Vec::new(), Vec::new());
+        for (index, table) in self.tables.iter_mut().enumerate() {
+            flush(index, table, &mut events)?;
+            states.extend(table.take_state().map(|state| (index, state)));
+        }
+        events.push(LogEvent::End { position, states });
+        Ok(events)
+    }
+}
+
+fn flush(index: usize, table: &mut Table<'_>, events: &mut Events) -> Result<()> {
+    events.extend(table.rows.take()?.map(|changes| LogEvent::Changes(index, changes)));
+    Ok(())
+}
+
+impl Replayed for Followed<'_> {
+    fn has_read(&self, oid: u32, commit: Lsn) -> bool {
+        self.indices.get(&oid).into_iter().flatten().any(|index| self.tables[*index].reads(commit))
+    }
+
+    fn describe_later(&mut self, relation: &Relation) {
+        for index in self.indices.get(&relation.oid).into_iter().flatten() {
+            self.tables[*index].pending = Some(relation.clone());
+        }
+    }
+}
+
+impl Tables for Followed<'_> {
+    fn describe(&mut self, relation: &Relation, _: Begin) -> Result<()> {
+        self.describe_later(relation);
+        Ok(())
+    }
+
+    fn describe_partition(&mut self, root: u32, part: Relation, transaction: Begin) -> Result<()> {
+        self.each(root, transaction, |_, table, _| {
+            table.guard.describe_partition(root, part.clone())
+        })?;
+        // The server sends each change only once, for the root.
+        if part.oid != root {
+            self.each(part.oid, transaction, |_, table, _| {
+                Err(incompatible(&table.state.name, "it has become a partition"))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn change(&mut self, oid: u32, change: Change<'_>, transaction: Begin) -> Result<bool> {
+        let id = self.id(transaction);
+        self.each(oid, transaction, |index, table, events| {
+            table.change(change, transaction, &id)?;
+            if table.rows.is_full() { flush(index, table, events) } else { Ok(()) }
+        })
+    }
+
+    fn truncate(&mut self, oid: u32, transaction: Begin) -> Result<bool> {
+        // A truncation that is skipped may still be later than the first fingerprint.
+        for index in self.indices.get(&oid).into_iter().flatten() {
+            self.tables[*index].guard.truncate(oid, transaction.id);
+        }
+        let id = self.id(transaction);
+        self.each(oid, transaction, |index, table, events| {
+            flush(index, table, events)?;
+            events.push(LogEvent::Truncation(index, Arc::clone(&id)));
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,278 @@
+//! The database of a shared source.
+//!
+//! A source has one slot and one `publication`. The `catalog` describes a table, `admission` decides
+//! whether it can be mirrored, and a subscription waits for its earlier `writers`. The leader then reads
+//! a `copy` of it, and the `log`. There each `table` turns changes into `rows`, and watches its own
+//! definition. Positions and the states of subscriptions are `stored`.
+
+mod admission;
+mod catalog;
+mod copy;
+mod log;
+mod publication;
+mod rows;
+mod stored;
+mod table;
+mod writers;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::connector::upstream::{
+    Copy, KeyRange, Listed, Log, RemoteName, Subscription, Upstream,
+};
+use rainstorm_core::connector::{ConnectorContext, Lease};
+use rainstorm_core::option::{OptionError, OptionResult, Options};
+
+use self::catalog::Catalog;
+use self::publication::Publication;
+pub(super) use self::publication::drop_publication;
+use self::stored::{SourcePosition, State};
+use self::writers::Writers;
+use super::obstacle::Obstacle;
+use super::options::{self, PUBLICATION, SCHEMA, SLOT, STARTUP, TABLE};
+use super::position::Witness;
+use super::publication::SOURCE_PREFIX;
+use super::slot::{NewSlot, Slot, check_capacity, drop_invalidated, identify, lease_name};
+use crate::Values;
+use crate::connection::Server;
+use crate::connection::replication::{Lsn, Replication};
+use crate::error::permanent;
+
+/// How many connections are kept between calls. A copy needs two.
+const IDLE_CONNECTIONS: usize = 2;
+
+/// The database of one shared source.
+#[derive(Debug)]
+pub(super) struct Mirror(Arc<Source>);
+
+/// What the calls, the copies and the log of a source share.
+struct Source {
+    server: Server,
+    /// The options that describe the server.
+    server_options: Values,
+    schema: String,
+    slot: String,
+    publication: Publication,
+    idle: Mutex<Vec<Catalog>>,
+    /// The oids of the subscribed tables, by which a table is unsubscribed after it was renamed.
+    subscribed: Mutex<BTreeSet<(RemoteName, u32)>>,
+}
+
+impl std::fmt::Debug for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.server.fmt(f)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Mirror {
+    pub(super) fn parse(
+        values: &Values,
+        id: &str,
+        context: &ConnectorContext,
+    ) -> OptionResult<Self> {
+        let parsed = Options::new(values);
+        options::ALL.iter().try_for_each(|option| parsed.check(option))?;
+        let refuse = |key: &str, reason: &str| {
+            Err(OptionError::about(key, format_args!("does not apply to a source, {reason}")))
+        };
+        if parsed.is_set(&TABLE) {
+            return refuse(TABLE.key, "which names its tables in FOR TABLES (...)");
+        }
+        if parsed.choice(&STARTUP)? != Some("initial") {
+            return refuse(STARTUP.key, "which always copies the existing rows; remove it");
+        }
+        let is_policy = |key: &&String| *key == "on-error" || key.starts_with("dead-letter.");
+        if let Some(key) = values.keys().find(is_policy) {
+            return refuse(key, "which stops a table instead of leaving out a row; remove it");
+        }
+        let (generated, named) = (format!("{SOURCE_PREFIX}{id}"), parsed.string(&PUBLICATION));
+        Ok(Self(Arc::new(Source {
+            server: options::server(values, context)?,
+            server_options: options::of_server(values),
+            schema: parsed.string(&SCHEMA).unwrap_or_default().to_owned(),
+            publication: Publication {
+                name: named.unwrap_or(&generated).to_owned(),
+                is_own: named.is_none(),
+            },
+            slot: options::slot(&parsed)?.unwrap_or(generated),
+            idle: Mutex::default(),
+            subscribed: Mutex::default(),
+        })))
+    }
+}
+
+impl Source {
+    /// Returns an idle connection, or else a new one.
+    async fn catalog(&self) -> Result<Catalog> {
+        let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find(|it| !it.is_closed());
+        match idle {
+            Some(catalog) => Ok(catalog),
+            None => Box::pin(Catalog::connect(&self.server)).await,
+        }
+    }
+
+    /// Keeps a connection that is outside any transaction. After an error it is dropped instead.
+    fn keep(&self, catalog: Catalog) {
+        let mut idle = lock(&self.idle);
+        if idle.len() < IDLE_CONNECTIONS {
+            idle.push(catalog);
+        }
+    }
+
+    /// Returns a position after which the log of an existing slot has no change that is older than
+    /// the publication. The server could not decode such a change.
+    async fn end_of_earlier_transactions(&self, catalog: &Catalog) -> Result<Lsn> {
+        Writers::OfServer.wait(&self.server, catalog).await?;
+        let (inserted, _) = catalog.log_ends().await?;
+        catalog.request_flush().await?;
+        loop {
+            match catalog.log_ends().await? {
+                (_, flushed) if flushed >= inserted => return Ok(flushed),
+                _ => self.server.context.clock.sleep(writers::POLL_INTERVAL).await,
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Upstream for Mirror {
+    fn default_schema(&self) -> String {
+        self.0.schema.clone()
+    }
+
+    async fn list(&self, names: Option<&[RemoteName]>) -> Result<Vec<Listed>> {
+        let (source, catalog) = (&self.0, self.0.catalog().await?);
+        if Slot::find(&catalog, &source.slot).await?.is_none() {
+            Replication::connect(&source.server).await?;
+            // Unlike a job that restarts, a statement should not wait for a free slot.
+            check_capacity(&catalog).await.map_err(permanent)?;
+        }
+        source.publication.check(&catalog).await?;
+        let listed = Box::pin(source.list(&catalog, names)).await?;
+        source.keep(catalog);
+        Ok(listed)
+    }
+
+    async fn lease(&self) -> Result<Option<Lease>> {
+        let Source { server, slot, publication, .. } = &*self.0;
+        let catalog = self.0.catalog().await?;
+        let (system, _) = identify(&mut Replication::connect(server).await?).await?;
+        let mut options = self.0.server_options.clone();
+        let has_own_slot = slot.starts_with(SOURCE_PREFIX)
+            || Slot::find(&catalog, slot).await?.is_none()
+            || publication.records_slot(&catalog, slot).await?;
+        // The lease of a publication must leave a slot that the user has created.
+        if has_own_slot || !publication.is_own {
+            options.insert(SLOT.key.to_owned(), slot.clone());
+        }
+        if publication.is_own {
+            options.insert(PUBLICATION.key.to_owned(), publication.name.clone());
+        }
+        self.0.keep(catalog);
+        let is_new = has_own_slot || publication.is_own;
+        Ok(Some(Lease { name: lease_name(slot, &system), options, is_new }))
+    }
+
+    async fn begin(&self) -> Result<String> {
+        let Source { server, slot, publication, .. } = &*self.0;
+        let (catalog, mut replication) =
+            (self.0.catalog().await?, Replication::connect(server).await?);
+        let (system, _) = identify(&mut replication).await?;
+        drop_invalidated(&catalog, slot).await?;
+        let existing = Slot::find(&catalog, slot).await?;
+        existing.as_ref().map_or(Ok(()), |it| it.check_free(slot))?;
+        publication.create(&catalog, existing.is_none().then_some(slot)).await?;
+        let lsn = if existing.is_some() {
+            self.0.end_of_earlier_transactions(&catalog).await?
+        } else {
+            let new = NewSlot { name: slot, is_temporary: false, version: catalog.version };
+            new.create(&mut replication, server, &catalog, &Obstacle::default()).await?.0
+        };
+        self.0.keep(catalog);
+        let witness = Witness::none_before(lsn);
+        Ok(SourcePosition { slot: slot.clone(), system, lsn: lsn.0, witness }.encode())
+    }
+
+    async fn subscribe(&self, name: &RemoteName, kept: &SchemaRef) -> Result<Subscription> {
+        let catalog = self.0.catalog().await?;
+        let subscription = Box::pin(self.0.subscribe(&catalog, name, kept)).await?;
+        self.0.keep(catalog);
+        Ok(subscription)
+    }
+
+    async fn unsubscribe(&self, name: &RemoteName) -> Result<()> {
+        let (source, catalog) = (&self.0, self.0.catalog().await?);
+        let (own, others): (Vec<_>, Vec<_>) =
+            lock(&source.subscribed).iter().cloned().partition(|(known, _)| known == name);
+        let current = catalog.find(name).await?;
+        for oid in own.iter().map(|(_, oid)| *oid).chain(current) {
+            if !others.iter().any(|(_, other)| *other == oid) {
+                source.publication.remove(&catalog, oid).await?;
+            }
+        }
+        lock(&source.subscribed).retain(|(known, _)| known != name);
+        source.keep(catalog);
+        Ok(())
+    }
+
+    async fn await_visibility(&self, subscription: &Subscription) -> Result<()> {
+        let (state, catalog) = (State::decode(&subscription.state)?, self.0.catalog().await?);
+        Writers::Committing(state.oid).wait(&self.0.server, &catalog).await?;
+        self.0.keep(catalog);
+        Ok(())
+    }
+
+    async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {
+        Box::pin(copy::begin(&self.0, subscription, range)).await
+    }
+
+    fn has_passed(&self, position: &str, end: &str) -> bool {
+        let both = SourcePosition::decode(position).ok().zip(Lsn::parse(end));
+        both.is_some_and(|(position, end)| position.lsn >= end.0)
+    }
+
+    async fn follow(&self, position: &str, tables: Vec<Subscription>) -> Result<Box<dyn Log>> {
+        Box::pin(log::follow(&self.0, SourcePosition::decode(position)?, tables)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(more: &[(&str, &str)]) -> OptionResult<Mirror> {
+        let required = [("hostname", "h"), ("database-name", "d"), ("username", "u")];
+        let values = required.iter().chain(more).map(|it| (it.0.to_owned(), it.1.to_owned()));
+        Mirror::parse(&values.collect(), "0a", &ConnectorContext::for_planning())
+    }
+
+    #[test]
+    fn the_options_of_a_single_table_are_refused() {
+        for (key, value) in [
+            ("table-name", "t"),
+            ("scan.startup.mode", "latest-offset"),
+            ("on-error", "skip"),
+            ("dead-letter.table", "d"),
+        ] {
+            let message = parse(&[(key, value)]).unwrap_err().to_string();
+            assert!(message.contains(key) && message.contains("to a source"), "{message}");
+        }
+    }
+
+    #[test]
+    fn the_slot_and_the_publication_are_named_after_the_source_by_default() {
+        let Mirror(source) = parse(&[("scan.startup.mode", "initial")]).unwrap();
+        assert_eq!([&source.slot, &source.publication.name], ["rainstorm_source_0a"; 2]);
+        let Mirror(source) = parse(&[(SLOT.key, "s"), (PUBLICATION.key, "p")]).unwrap();
+        assert_eq!([&source.slot, &source.publication.name], ["s", "p"]);
+        assert!(!source.publication.is_own);
+    }
+}

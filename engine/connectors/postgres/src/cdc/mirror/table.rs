@@ -1,0 +1,199 @@
+//! One subscription while the log is read, and the checks of its table's definition.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
+use rainstorm_core::Result;
+use rainstorm_core::connector::upstream::{Revision, Shape, Subscription, TransactionId};
+
+use super::Source;
+use super::admission::field;
+use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
+use super::rows::Rows;
+use super::stored::State;
+use crate::catalog::RemoteColumn;
+use crate::cdc::changes::incompatible;
+use crate::cdc::cursor::Change;
+use crate::cdc::fingerprint::{Fingerprint, Guard};
+use crate::cdc::pgoutput::{Begin, Relation};
+use crate::cdc::published::TREE;
+use crate::connection::replication::Lsn;
+use crate::error::{of_client, permanent};
+use crate::types::RowDecoder;
+
+/// Follows [`TREE`]. The text that column `$2` has in the rows that are older than it. Each partition
+/// records its own.
+const EARLIER_VALUES: &str = "SELECT DISTINCT CASE WHEN a.atthasmissing \
+    THEN array_to_string(a.attmissingval, '') END FROM parts p \
+    JOIN pg_attribute a ON a.attrelid = p.oid AND a.attname = $2::text WHERE p.relkind = 'r'";
+
+pub(super) struct Table<'a> {
+    source: &'a Source,
+    catalog: &'a Catalog,
+    subscription: Subscription,
+    pub(super) state: State,
+    /// Whether the state must be stored with the next position.
+    has_new_state: bool,
+    pub(super) guard: Guard<'a>,
+    pub(super) rows: Rows,
+    /// The last description. It is checked only if a change follows that is not skipped.
+    pub(super) pending: Option<Relation>,
+    /// Whether changes since the last check had columns that the shape lacks.
+    has_unknown_columns: bool,
+}
+
+impl<'a> Table<'a> {
+    pub(super) fn new(
+        source: &'a Source,
+        catalog: &'a Catalog,
+        subscription: Subscription,
+        mut state: State,
+        start: Lsn,
+    ) -> Self {
+        let has_new_state = !std::mem::replace(&mut state.is_followed, true);
+        if has_new_state {
+            state.from = state.from.max(start.0);
+        }
+        let shape = &subscription.shape;
+        let was_ignored = |name: &String| {
+            shape.columns.fields().find(name).is_none() && !state.generated.contains(name)
+        };
+        if !subscription.ignores_new_columns && state.fingerprint.column_names().any(was_ignored) {
+            state.digest = None;
+        }
+        Self {
+            source,
+            catalog,
+            guard: catalog.guard(&source.server, &source.publication, &state, shape),
+            rows: Rows::new(&state.name, shape),
+            subscription,
+            state,
+            has_new_state,
+            pending: None,
+            has_unknown_columns: false,
+        }
+    }
+
+    /// Returns whether the subscription gets the transaction with its commit at this position.
+    pub(super) fn reads(&self, commit: Lsn) -> bool {
+        commit.0 >= self.state.from
+    }
+
+    pub(super) fn change(
+        &mut self,
+        change: Change<'_>,
+        transaction: Begin,
+        id: &TransactionId,
+    ) -> Result<()> {
+        if let Some(relation) = self.pending.take() {
+            self.has_unknown_columns |= self.rows.describe(&relation, &self.state)?;
+            self.guard.describe(&relation, transaction.id)?;
+        }
+        self.rows.change(change, id)
+    }
+
+    /// Returns whether a check is needed, given the table's current digest.
+    pub(super) fn needs_check(&self, digest: Option<&i64>) -> bool {
+        let is_unchanged = digest.is_some() && digest == self.state.digest.as_ref();
+        !is_unchanged || self.has_unknown_columns || self.guard.has_open_question()
+    }
+
+    /// Returns the state if it has changed since the last call.
+    pub(super) fn take_state(&mut self) -> Option<String> {
+        std::mem::take(&mut self.has_new_state).then(|| self.state.encode())
+    }
+
+    /// Compares the table with the catalog, after the log has been read up to `read`. A permanent
+    /// error concerns only this table. After any error, the connection must be closed.
+    pub(super) async fn check(&mut self, read: Lsn) -> Result<Option<Revision>> {
+        self.catalog.run(BEGIN_SNAPSHOT).await?;
+        let revision = self.compare(read).await?;
+        self.catalog.run("COMMIT").await?;
+        Ok(revision)
+    }
+
+    async fn compare(&mut self, read: Lsn) -> Result<Option<Revision>> {
+        let (oid, old) = (self.state.oid, self.guard.accepted());
+        self.guard.check(read).await?;
+        if self.guard.has_doubt() {
+            return Ok(None);
+        }
+        let (new, table) = (self.guard.accepted(), self.catalog.definition(oid).await?);
+        let (Some(old), Some(new), Some(table)) = (old.get(&oid), new.get(&oid), table) else {
+            return Err(incompatible(&self.state.name, "it has been dropped"));
+        };
+        let shape = &self.subscription.shape;
+        table.check(&self.state, shape)?;
+        if table.has_columns_beyond(shape) && !self.subscription.ignores_new_columns {
+            return self.extend(table, old, new).await.map(Some);
+        }
+        let digests = self.catalog.digests(&[oid], &self.source.publication).await?;
+        let digest = digests.get(&oid).copied().filter(|_| !self.guard.is_harmful());
+        let has_ignored = std::mem::take(&mut self.has_unknown_columns);
+        let state = &mut self.state;
+        let last_number = state.last_number.filter(|_| !has_ignored);
+        if (digest, last_number) != (state.digest, state.last_number)
+            || !new.has_files_of(&state.fingerprint)
+            || new.outdates(&state.fingerprint)
+        {
+            (state.digest, state.last_number) = (digest, last_number);
+            (state.generated, state.fingerprint) = (table.generated, new.clone());
+            self.has_new_state = true;
+        }
+        Ok(None)
+    }
+
+    /// Returns the revision for the columns that were added between two fingerprints.
+    async fn extend(
+        &self,
+        table: Definition,
+        old: &Fingerprint,
+        new: &Fingerprint,
+    ) -> Result<Revision> {
+        let (shape, mut state) = (&self.subscription.shape, self.state.clone());
+        let mut columns = RemoteColumn::all(self.catalog, state.oid).await?;
+        // After a gap in the numbers, the log may have a dropped column with the name of a new one.
+        let has_no_gap = |last: &i16| {
+            let later = columns.iter().map(|it| it.number).filter(|number| number > last);
+            later.eq(last + 1..=table.last_number)
+        };
+        let Some(last) = state.last_number.filter(has_no_gap) else {
+            return Ok(Revision::NeedsCopy);
+        };
+        columns.retain(|it| !it.is_generated && shape.columns.fields().find(&it.name).is_none());
+        let is_new = |it: &RemoteColumn| it.number > last && !old.has_column_number(it.number);
+        // A rewrite stores values in the rows, and erases them from the catalog.
+        if !columns.iter().all(is_new) || !new.has_files_of(old) {
+            return Ok(Revision::NeedsCopy);
+        }
+        for column in &columns {
+            let statement = format!("{TREE} {EARLIER_VALUES}");
+            let values = self.catalog.query(&statement, &[&state.oid, &column.name]).await;
+            let values = values.map_err(of_client)?;
+            let [value] = values.as_slice() else { return Ok(Revision::NeedsCopy) };
+            state.added.insert(column.name.clone(), value.get(0));
+            state.types.push(column.type_id);
+        }
+        let fields: Vec<_> = columns.iter().map(|it| field(it, &Schema::empty())).collect();
+        let added = Arc::new(Schema::new(fields));
+        let mut decoder = RowDecoder::inferred(&added, &state.name);
+        decoder
+            .push(true, |index| state.added[&columns[index].name].as_deref().map(str::as_bytes))?;
+        let all = shape.columns.fields().iter().chain(added.fields()).cloned();
+        let shape = Shape {
+            columns: Arc::new(Schema::new(all.collect::<Vec<_>>())),
+            key: shape.key.clone(),
+        };
+        (state.last_number, state.digest) = (Some(table.last_number), None);
+        (state.generated, state.fingerprint) = (table.generated, new.clone());
+        Ok(Revision::Extended {
+            subscription: Subscription {
+                shape,
+                state: state.encode(),
+                ..self.subscription.clone()
+            },
+            values: RecordBatch::try_new(added, decoder.finish()?).map_err(permanent)?,
+        })
+    }
+}
