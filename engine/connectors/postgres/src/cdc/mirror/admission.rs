@@ -37,9 +37,9 @@ const OBSTRUCTION: &str = "SELECT coalesce(
         'the user cannot read %s; run GRANT SELECT ON %1$s TO %I', $4, current_user)
     WHEN row_security_active(c.oid) THEN format('row security hides rows of %s from the user; run \
         ALTER ROLE %I BYPASSRLS', $4, current_user)
-    WHEN $2 AND NOT pg_has_role(c.relowner, 'USAGE') THEN format('only its owner can publish %s; run \
-        GRANT %s TO %I, or name an existing publication in ''debezium.publication.name''',
-        $4, c.relowner::regrole, current_user) END),
+    WHEN $2 AND NOT pg_has_role(c.relowner, 'USAGE') THEN format('only its owner can publish %s; \
+        connect as a member of role %s, or name an existing publication in \
+        ''debezium.publication.name''', $4, c.relowner::regrole) END),
     (SELECT sum(r.reltuples::float8) FROM parts p JOIN pg_class r USING (oid)
         WHERE p.relkind = 'r' AND r.reltuples >= 0)
     FROM pg_class c WHERE c.oid = $1";
