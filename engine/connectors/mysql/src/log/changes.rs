@@ -1,0 +1,160 @@
+//! Collects the changes of one table. An error is the reason why the table cannot be read further.
+
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
+use rainstorm_core::Result;
+use rainstorm_core::connector::RejectedRow;
+use rainstorm_core::connector::upstream::TransactionId;
+use rainstorm_core::time::TimestampMs;
+
+use super::bytes::Bytes;
+use super::layout::Layout;
+use super::statement::{Effect, Modification};
+use crate::catalog::CASCADE_REMEDY;
+use crate::settings::Settings;
+use crate::sql::is_same_column;
+use crate::table::{OTHER_KEY, Table, retyped};
+use crate::types::{Cell, Kind, RowBuilder};
+
+/// Changes of one table, in the order of the log.
+#[derive(Default)]
+pub(crate) struct ChangedRows {
+    pub(crate) columns: Vec<ArrayRef>,
+    pub(crate) is_deletion: Vec<bool>,
+    pub(crate) transactions: Vec<TransactionId>,
+    /// The commit time of each row.
+    pub(crate) times: Vec<TimestampMs>,
+    pub(crate) rejected: Vec<RejectedRow>,
+}
+
+pub(super) struct Changes {
+    pub(super) table: Table,
+    /// The last table map as the log has it, and its layout.
+    layout: Option<(Vec<u8>, Layout)>,
+    builder: RowBuilder,
+    rows: ChangedRows,
+}
+
+impl Changes {
+    pub(super) fn new(table: Table) -> Self {
+        Self { builder: table.builder(), table, layout: None, rows: ChangedRows::default() }
+    }
+
+    /// Takes the table map that precedes the rows of each statement.
+    pub(super) fn describe(&mut self, bytes: &[u8], map: &TableMapEvent<'_>) -> Result<(), String> {
+        if self.layout.as_ref().is_none_or(|(known, _)| known != bytes) {
+            self.layout = Some((bytes.to_vec(), Layout::new(map, &self.table.definition.columns)?));
+        }
+        Ok(())
+    }
+
+    /// Takes the rows of an event.
+    pub(super) fn change(
+        &mut self,
+        event: &RowsEventData<'_>,
+        transaction: &TransactionId,
+        time: TimestampMs,
+    ) -> Result<(), String> {
+        let (before, after) = (event.columns_before_image(), event.columns_after_image());
+        if matches!(event, RowsEventData::PartialUpdateRowsEvent(_)) {
+            return Err(
+                "a session with binlog_row_value_options = PARTIAL_JSON changed it".to_owned()
+            );
+        }
+        if before.into_iter().chain(after).any(|present| !present.all()) {
+            return Err("a session whose binlog_row_image is not FULL changed it".to_owned());
+        }
+        let malformed = || "the log has a row of it that cannot be decoded".to_owned();
+        let (_, layout) = self.layout.as_ref().ok_or_else(malformed)?;
+        let (key, mut bytes) = (self.table.key(), Bytes(event.rows_data()));
+        let mut old = vec![Cell::Null; self.table.definition.columns.len()];
+        let mut new = old.clone();
+        let mut push = |cells: &[Cell<'_>], is_deletion| {
+            if self.builder.push(cells, is_deletion)? {
+                self.rows.is_deletion.push(is_deletion);
+                self.rows.transactions.push(Arc::clone(transaction));
+                self.rows.times.push(time);
+            }
+            Ok::<_, String>(())
+        };
+        while !bytes.0.is_empty() {
+            for (image, cells) in [(before, &mut old), (after, &mut new)] {
+                if image.is_some() {
+                    layout.decode(&mut bytes, cells).ok_or_else(malformed)?;
+                }
+            }
+            let is_replaced =
+                after.is_some() && !key.is_empty() && key.iter().all(|i| old[*i] == new[*i]);
+            if before.is_some() && !is_replaced {
+                // With a key, a deletion must not fail on another value that does not fit.
+                let unneeded = (0..old.len()).filter(|i| !key.is_empty() && !key.contains(i));
+                unneeded.for_each(|index| old[index] = Cell::Null);
+                push(&old, true)?;
+            }
+            if after.is_some() {
+                push(&new, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Follows a statement that defines the table.
+    pub(super) fn alter(&mut self, effect: &Effect, settings: &Settings) -> Result<(), String> {
+        self.layout = None;
+        match effect {
+            Effect::Break(reason) => Err((*reason).to_owned()),
+            Effect::DropKey => Err(OTHER_KEY.to_owned()),
+            Effect::AddCascade if !settings.logs_cascades => Err(format!(
+                "it has got a foreign key with CASCADE or SET NULL, whose changes MySQL's log \
+                 omits; {CASCADE_REMEDY}"
+            )),
+            Effect::RemoveColumn(name) if self.index_of(name).is_some() => {
+                Err(format!("column '{name}' was dropped or renamed"))
+            }
+            Effect::Modify(modification) => self.modify(modification),
+            _ => Ok(()),
+        }
+    }
+
+    fn index_of(&self, name: &str) -> Option<usize> {
+        self.table.definition.columns.iter().position(|column| is_same_column(&column.name, name))
+    }
+
+    fn modify(&mut self, new: &Modification) -> Result<(), String> {
+        let name = &new.column;
+        let Some(index) = self.index_of(name) else { return Ok(()) };
+        let sql_type = new.sql_type.as_ref().ok_or_else(|| retyped(name))?;
+        self.table.check_type(index, sql_type)?;
+        let definition = &mut self.table.definition;
+        let is_key = definition.primary_key.iter().any(|part| is_same_column(&part.column, name));
+        let old = &mut definition.columns[index];
+        let replaces_nulls = !new.is_strict || matches!(sql_type.kind, Kind::Timestamp(_));
+        if old.is_nullable && !new.is_nullable && replaces_nulls {
+            return Err(format!("column '{name}' became NOT NULL, which may have replaced values"));
+        }
+        if new.is_auto_increment && !old.is_auto_increment {
+            return Err(format!(
+                "column '{name}' became AUTO_INCREMENT, which may have replaced values"
+            ));
+        }
+        old.sql_type = sql_type.clone();
+        (old.is_nullable, old.is_auto_increment) =
+            (new.is_nullable && !is_key, new.is_auto_increment);
+        Ok(())
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.builder.is_full()
+    }
+
+    /// Takes the collected changes, if there are any.
+    pub(super) fn take(&mut self) -> Result<Option<ChangedRows>> {
+        if self.builder.is_empty() {
+            return Ok(None);
+        }
+        let (columns, rejected) = self.builder.finish()?;
+        Ok(Some(ChangedRows { columns, rejected, ..std::mem::take(&mut self.rows) }))
+    }
+}

@@ -1,0 +1,288 @@
+//! The database that a shared source mirrors.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use async_trait::async_trait;
+use futures::StreamExt;
+use rainstorm_base::format::Format;
+use rainstorm_core::connector::upstream::{
+    CopiedRows, Copy, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape, Subscription,
+    Upstream,
+};
+use rainstorm_core::connector::{ConnectorContext, Lease};
+use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_core::time::is_instant;
+use rainstorm_core::{Error, Result};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::Values;
+use crate::catalog::{self, RemoteTable};
+use crate::connection::Server;
+use crate::copy::Snapshot;
+use crate::error::{Context, is_transient, permanent};
+use crate::gtid::GtidSet;
+use crate::log::{End, Event, Follower, LogPosition, Obstacle};
+use crate::options::{STARTUP, TABLE, TINYINT_IS_BOOLEAN};
+use crate::settings::Settings;
+use crate::sql::literal;
+use crate::stored::Stored;
+use crate::table::{Definition, Table, Usage};
+use crate::types::Column;
+
+/// A [`Subscription::state`].
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct State {
+    since: GtidSet,
+    definition: Definition,
+}
+
+impl Stored for State {
+    const FORMAT: Format = Format::new("subscription to a MySQL table", 1);
+    const WHAT: &str = "the subscription to a MySQL table";
+}
+
+#[derive(Debug)]
+pub(crate) struct Mirror {
+    server: Server,
+    tinyint_is_boolean: bool,
+}
+
+impl Mirror {
+    pub(crate) fn parse(values: &Values, context: &ConnectorContext) -> OptionResult<Self> {
+        let options = Options::new(values);
+        if options.is_set(&TABLE) {
+            return Err(options.error(&TABLE, "is only for a table; use FOR TABLES (…)"));
+        }
+        if options.choice(&STARTUP)? != Some("initial") {
+            return Err(options.error(&STARTUP, "must be 'initial', because a source has all rows"));
+        }
+        let tinyint_is_boolean = options.boolean(&TINYINT_IS_BOOLEAN)?;
+        Ok(Self { server: Server::parse(values, context)?, tinyint_is_boolean })
+    }
+
+    /// Returns how a table is mirrored, or else why it cannot be.
+    fn shape(&self, table: &RemoteTable, kept: &Schema) -> Result<(Shape, Definition), String> {
+        table.refusal.clone().map_or(Ok(()), Err)?;
+        let columns = table.columns.iter().map(|it| it.column.clone());
+        let columns: Vec<_> = columns.collect::<Result<_, _>>()?;
+        let key = table.range_key().unwrap_or_default();
+        let fields = columns.iter().enumerate().map(|(index, column)| {
+            Field::new(&column.name, self.data_type(column, kept), !key.contains(&index))
+        });
+        let shape = Shape { columns: Arc::new(Schema::new(fields.collect::<Vec<_>>())), key };
+        Ok((shape, Definition { columns, primary_key: table.primary_key.clone() }))
+    }
+
+    fn data_type(&self, column: &Column, kept: &Schema) -> DataType {
+        let own = column.sql_type.data_type(self.tinyint_is_boolean);
+        let can_stay = |kept: &&DataType| {
+            **kept != DataType::Boolean
+                && is_instant(kept) == is_instant(&own)
+                && column.sql_type.kind.can_be_read_as(kept)
+        };
+        let kept = kept.field_with_name(&column.name).ok().map(Field::data_type);
+        kept.filter(can_stay).cloned().unwrap_or(own)
+    }
+}
+
+fn table_of(subscription: &Subscription) -> Result<Table> {
+    let Subscription { name, shape, ignores_new_columns, state, .. } = subscription.clone();
+    let State { since, definition } = State::decode(&state)?;
+    if definition.columns.len() != shape.columns.fields().len() {
+        return Err(Error::restore(State::WHAT, "its columns are not those of its shape"));
+    }
+    let usage = Usage::Mirrored { key: shape.key, ignores_new_columns };
+    Ok(Table { name, definition, schema: shape.columns, since, usage })
+}
+
+#[async_trait]
+impl Upstream for Mirror {
+    fn default_schema(&self) -> String {
+        self.server.database.clone()
+    }
+
+    async fn list(&self, names: Option<&[RemoteName]>) -> Result<Vec<Listed>> {
+        let (mut connection, settings) = Settings::connect(&self.server).await?;
+        let names = match names {
+            Some(names) => catalog::find(&mut connection, names).await?,
+            None => catalog::names(&mut connection, &self.server.database, false).await?,
+        };
+        let tables = catalog::describe(&mut connection, &settings, &names).await?;
+        let mut listed = Vec::new();
+        for name in names {
+            let shape = match catalog::open(&mut connection, &name).await {
+                Err(error) if is_transient(&error) => return Err(error),
+                Err(error) => Err(error.to_string()),
+                Ok(()) => {
+                    let table = tables.get(&name).ok_or_else(|| catalog::missing(&name))?;
+                    self.shape(table, &Schema::empty()).map(|(shape, _)| shape)
+                }
+            };
+            listed.push(Listed { name, shape });
+        }
+        Ok(listed)
+    }
+
+    /// MySQL keeps its log for a time, and not for a reader.
+    async fn lease(&self) -> Result<Option<Lease>> {
+        Ok(None)
+    }
+
+    async fn begin(&self) -> Result<String> {
+        let (mut connection, _) = Settings::connect(&self.server).await?;
+        Ok(LogPosition::after(connection.executed().await?).encode())
+    }
+
+    async fn subscribe(&self, name: &RemoteName, kept: &SchemaRef) -> Result<Subscription> {
+        let (mut connection, settings) = Settings::connect(&self.server).await?;
+        connection.run("START TRANSACTION READ ONLY").await?;
+        let tables = catalog::hold(&mut connection, &settings, std::slice::from_ref(name)).await?;
+        let since = connection.executed().await?;
+        let (shape, definition) = self.shape(&tables[0], kept).map_err(permanent)?;
+        let estimate = format!(
+            "SELECT TABLE_ROWS FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+            literal(&name.schema),
+            literal(&name.table)
+        );
+        Ok(Subscription {
+            name: name.clone(),
+            shape,
+            estimated_rows: connection.row(&estimate).await?,
+            ignores_new_columns: false,
+            state: State { since, definition }.encode(),
+        })
+    }
+
+    async fn unsubscribe(&self, _name: &RemoteName) -> Result<()> {
+        Ok(())
+    }
+
+    async fn await_visibility(&self, _subscription: &Subscription) -> Result<()> {
+        self.server.connect().await?.settled().await.map(drop)
+    }
+
+    async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {
+        let (table, names) = (table_of(subscription)?, [subscription.name.clone()]);
+        let snapshot = Snapshot::take(&self.server, &names, range == KeyRange::All).await?;
+        if !snapshot.included.covers(&table.since) {
+            return Err(permanent(format!(
+                "the server lacks the transactions {}, so it is not the one that was subscribed to",
+                table.since.without(&snapshot.included)
+            )));
+        }
+        let (included, end) = (snapshot.included.clone(), snapshot.end.to_string());
+        let (sender, mut batches) = mpsc::channel(2);
+        // The task also reports its end, so that a panic is not taken for the end of the rows.
+        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+            let copied = send_rows(snapshot, &table, &range, &sender).await;
+            drop(sender.send(copied.map(|()| None)).await);
+        }));
+        let rows = futures::stream::poll_fn(move |context| {
+            let _task = &task;
+            let ended = || Err(Error::Internal("the copy of a MySQL table has ended".to_owned()));
+            batches.poll_recv(context).map(|batch| batch.unwrap_or_else(ended).transpose())
+        });
+        let includes = Box::new(move |transaction: &str| included.contains(transaction));
+        Ok(Copy { rows: rows.fuse().boxed(), includes, end })
+    }
+
+    fn has_passed(&self, position: &str, end: &str) -> bool {
+        let sets = LogPosition::decode(position).ok().zip(GtidSet::parse(end).ok());
+        sets.is_some_and(|(position, end)| position.gtids.covers(&end))
+    }
+
+    async fn follow(&self, position: &str, tables: Vec<Subscription>) -> Result<Box<dyn Log>> {
+        let tables: Vec<_> = tables.iter().map(table_of).collect::<Result<_>>()?;
+        let (position, obstacle) = (LogPosition::decode(position)?, Obstacle::default());
+        let described = tables.iter().map(|it| (nullable(&it.schema), it.since.clone())).collect();
+        let follower =
+            Follower::start(&self.server, position, tables, Arc::clone(&obstacle)).await?;
+        let action = format!("read the log of MySQL at {}", self.server);
+        Ok(Box::new(MirrorLog { follower, tables: described, obstacle, action }))
+    }
+}
+
+async fn send_rows(
+    mut snapshot: Snapshot,
+    table: &Table,
+    range: &KeyRange,
+    sender: &mpsc::Sender<Result<Option<CopiedRows>>>,
+) -> Result<()> {
+    let mut scan = snapshot.scan(0, table, range).await?;
+    while let Some(batch) = scan.next().await? {
+        let rows =
+            RecordBatch::try_new(Arc::clone(&table.schema), batch.columns).map_err(permanent)?;
+        let rows = CopiedRows { rows, last_key: batch.last_key };
+        sender.send(Ok(Some(rows))).await.map_err(|_| Error::Cancelled)?;
+    }
+    Ok(())
+}
+
+fn nullable(schema: &Schema) -> SchemaRef {
+    let fields = schema.fields().iter().map(|field| Field::clone(field).with_nullable(true));
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+struct MirrorLog {
+    follower: Follower,
+    /// The schema of each table's changes, and its [`Table::since`].
+    tables: Vec<(SchemaRef, GtidSet)>,
+    obstacle: Obstacle,
+    /// What the log does, for errors.
+    action: String,
+}
+
+#[async_trait]
+impl Log for MirrorLog {
+    async fn next(&mut self) -> Result<LogEvent> {
+        Ok(match self.follower.next().await.during(&self.action)? {
+            Event::Rows(table, changed) => {
+                let rows = RecordBatch::try_new(Arc::clone(&self.tables[table].0), changed.columns);
+                let changes = RowChanges {
+                    rows: rows.map_err(permanent)?,
+                    is_deletion: changed.is_deletion,
+                    transactions: changed.transactions,
+                    incomplete: Vec::new(),
+                };
+                LogEvent::Changes(table, changes)
+            }
+            Event::Truncation(table, transaction) => LogEvent::Truncation(table, transaction),
+            Event::End(End { position, definitions, .. }) => {
+                let states = definitions.into_iter().map(|(table, definition)| {
+                    (table, State { since: self.tables[table].1.clone(), definition }.encode())
+                });
+                LogEvent::End { position: position.encode(), states: states.collect() }
+            }
+            Event::Revised(table, revision) => LogEvent::Revised(table, revision),
+        })
+    }
+
+    fn confirm(&mut self, _position: &str) {}
+
+    fn obstacle(&self) -> Option<String> {
+        self.obstacle.borrow().clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Kind;
+
+    #[test]
+    fn version_1_of_a_state_is_read() {
+        let stored = r#"{"version":1,"since":"a:1-9","definition":{"columns":[
+            {"name":"id","type":{"kind":{"unsigned":8},"length":0},"charset":"binary",
+                "is_nullable":false,"is_auto_increment":true},
+            {"name":"size","type":{"kind":"enum","length":0,"labels":["s"]},"charset":"utf8",
+                "is_nullable":true,"is_auto_increment":false}],
+            "primary_key":[{"column":"id","collation":null,"is_descending":false,"is_prefix":false}]}}"#;
+        let state = State::decode(stored).unwrap();
+        assert_eq!(state.definition.columns[0].sql_type.kind, Kind::Unsigned(8));
+        assert_eq!(State::decode(&state.encode()).unwrap(), state);
+    }
+}
