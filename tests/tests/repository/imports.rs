@@ -23,6 +23,7 @@ const CRATES: &[&str] = &[
     "engine/formats",
     "engine/connectors/kafka/native",
     "engine/connectors/kafka",
+    "engine/connectors/mysql",
     "engine/connectors/postgres",
     "engine/connectors/filesystem",
     "engine/connectors/builtin",
