@@ -255,6 +255,7 @@ impl Outside {
                         if let Some(source) = &stage.source {
                             self.note_table(&source.table, &source.connector, &source.options);
                             let log = connector::named(&source.connector)
+                                .filter(|connector| !connector.reads_without_slot())
                                 .and_then(|connector| connector.shared_log(&source.options));
                             effects
                                 .extend(log.map(|log| format!("uses a replication slot of {log}")));

@@ -76,6 +76,10 @@ impl Connector for MysqlCdc {
         Server::parse(options, &ConnectorContext::for_planning()).ok().map(|it| it.to_string())
     }
 
+    fn reads_without_slot(&self) -> bool {
+        true
+    }
+
     fn progress_metadata(&self) -> Option<&'static str> {
         Some(COMMIT_TIME)
     }

@@ -156,6 +156,13 @@ pub trait Connector: Debug + Send + Sync {
         None
     }
 
+    /// Returns whether reading a log changes nothing in its database, which then has no replication
+    /// slot for the reader. A cluster that is restored from a backup continues to read such a log.
+    #[doc(hidden)]
+    fn reads_without_slot(&self) -> bool {
+        false
+    }
+
     /// Returns the key of the metadata column whose time is the progress of a shared source.
     fn progress_metadata(&self) -> Option<&'static str> {
         None
