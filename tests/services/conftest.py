@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from broker import kafka_broker
+from mysql import mysql_server, stopped_mysql
 from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
 from seaweedfs import SeaweedFs
@@ -59,6 +60,13 @@ def postgres(shared):
     """
     empty = shared.get("postgres", lambda _: stopped_postgres())
     with postgres_server("wal_level=logical", "fsync=off", stored=empty.data) as server:
+        yield server
+
+
+@pytest.fixture
+def mysql(shared):
+    """A server of the test's own, because settings and the log belong to a whole server."""
+    with mysql_server(stored=shared.get("mysql", stopped_mysql).data) as server:
         yield server
 
 
