@@ -7,8 +7,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::error::{SqlError, unsupported};
 use crate::parse::names::{Place, each_name, joined};
-use crate::statement::Statement;
-use crate::statement::short_name;
+use crate::statement::{Statement, TableCommand, short_name};
 
 /// Joins the parts of each table's name. If columns are named as `schema.table.column`, it returns the
 /// tokens without those schemas, to be parsed again. `inner` has its [`inner_names`].
@@ -25,6 +24,10 @@ pub(super) fn join_names(
     }
     let mut tables = Vec::new();
     each_name(statement, &mut |name, place| tables.push((name.clone(), place)));
+    // COMMENT ON COLUMN names its table only before the column.
+    if matches!(statement, Statement::Table(it) if matches!(**it, TableCommand::Comment { .. })) {
+        return Ok(None);
+    }
     check_distinct(&tables, inner)?;
     let is_table = |name: Ident| {
         name.value.contains('.')

@@ -87,3 +87,14 @@ async fn one_script_creates_a_view_and_renames_it() {
         INSERT INTO u VALUES (4); SELECT * FROM w";
     assert_eq!(server.csv(script).await, "total\n7\n");
 }
+
+#[tokio::test]
+async fn a_comment_on_a_column_is_for_the_table_in_the_named_schema() {
+    let server = start_postgres().await;
+    let mut raw = server.raw().await;
+    raw.rows(TWO).await;
+    raw.rows("COMMENT ON COLUMN s.t.v IS 'text'; COMMENT ON COLUMN rainstorm.s.t.id IS 'key'")
+        .await;
+    let comments = "SELECT objoid::regclass, description FROM pg_description ORDER BY 2";
+    assert_eq!(raw.rows(comments).await, ["s.t|key", "s.t|text"]);
+}
