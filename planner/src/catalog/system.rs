@@ -41,7 +41,8 @@ const OF_CLUSTER: [(&str, &str); 11] = [
     ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
     ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,
-         refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING"),
+         refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING,
+         settings MAP<STRING, STRING>"),
 ];
 
 /// The tables whose rows the session supplies when a query is planned.

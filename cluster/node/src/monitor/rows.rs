@@ -196,5 +196,6 @@ pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> R
         .number("checkpoint", &|view| view.checkpoint.map(|number| number as i64))
         .text("job_id", |view| &view.job_id)
         .optional_text("error", |view| view.error.as_ref())
+        .map("settings", |view| view.settings.iter().map(|(key, value)| (&**key, &**value)))?
         .finish()
 }

@@ -1,5 +1,6 @@
 //! The state of each materialized view, for `rainstorm.materialized_views` and the metrics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
@@ -35,6 +36,8 @@ pub struct ViewStatus {
     pub job_id: String,
     /// Why that job is not running or not reading a source, or why a view that it depends on is not.
     pub error: Option<String>,
+    /// The settings of its jobs that differ from the defaults.
+    pub settings: BTreeMap<String, String>,
     is_complete: bool,
 }
 
@@ -68,6 +71,7 @@ impl ViewStatus {
             checkpoint: None,
             job_id: String::new(),
             error: Some(view.reason.clone()),
+            settings: BTreeMap::new(),
             is_complete: false,
         }
     }
@@ -222,6 +226,7 @@ impl Scripts {
             name: name.to_owned(),
             state,
             freshness_ms: record.freshness_ms,
+            settings: record.settings.clone(),
             refreshed_ms: self.refreshed_ms(record).await,
             checkpoint,
             job_id,
