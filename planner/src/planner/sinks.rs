@@ -37,6 +37,13 @@ impl ScriptPlanner<'_> {
             if let Some(kept) = continued(&old, &sink) {
                 let change = if kept.table == old.table { "is unchanged" } else { "altered" };
                 self.push(Step::Done { message: format!("sink {} {change}", old.table.name) });
+                if address_of(&kept) != address_of(&old) {
+                    let message = format!(
+                        "{old} continues with the next changes; if the new options lead to another \
+                         table, drop the sink and create it again"
+                    );
+                    self.push(Step::Warning { message });
+                }
                 if !self.unbuilt.contains_key(&old.record.id) {
                     self.session.catalog.put_relation(Relation::Table(kept.table));
                 }
@@ -196,4 +203,11 @@ fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<Materiali
         record.settings = settings.for_view(record.freshness_ms);
     }
     Some(MaterializedView { table: Arc::new(table), ..old.clone() }.with_record(&record))
+}
+
+/// Returns the options that say where the table of a sink is.
+fn address_of(sink: &MaterializedView) -> Vec<String> {
+    let options = sink.table.sink_target().into_iter().flat_map(|target| target.options);
+    let is_address = |key: &str| ["url", "servers", "endpoint"].iter().any(|it| key.ends_with(it));
+    options.filter(|(key, _)| is_address(key)).map(|(_, value)| value).collect()
 }

@@ -161,10 +161,11 @@ impl Pair<'_> {
         };
         let mut kept = Vec::with_capacity(calls.len());
         for call in calls {
-            match self.old_aggregate(call, old_calls)? {
-                Some(old) => kept.push(old),
-                None => return Ok(Err(format!("the aggregate {} is new", call.explain()))),
-            }
+            let Some(old) = self.old_aggregate(call, old_calls)? else {
+                let call = call.explain().replace("count(1)", "count(*)");
+                return Ok(Err(format!("the aggregate {call} is new")));
+            };
+            kept.push(old);
         }
         let is_whole = kept.iter().copied().eq(0..old_calls.len());
         if !is_whole && !may_drop {

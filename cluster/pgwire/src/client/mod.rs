@@ -403,7 +403,7 @@ fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
     let words: Vec<_> = sql.tokens().take(6).map(|it| it.to_string().to_uppercase()).collect();
     let kind = words.iter().find_map(|word| match word.as_str() {
         kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB" | "INDEX" | "SCHEMA" | "ROLE"
-        | "DATABASE") => Some(kind),
+        | "DATABASE" | "SINK" | "SOURCE") => Some(kind),
         "MATERIALIZED" => Some("MATERIALIZED VIEW"),
         "USER" => Some("ROLE"),
         "DEFAULT" => Some("DEFAULT PRIVILEGES"),

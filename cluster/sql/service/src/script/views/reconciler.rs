@@ -12,11 +12,11 @@ use rainstorm_jobs::record::JobRecord;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
-use rainstorm_timeline::{Timeline, Timestamp};
+use rainstorm_timeline::{Definition, Timeline, Timestamp};
 use tokio::sync::watch;
 
 use super::backlog::Backlog;
-use super::builds::{Build, Failed, Report, Role};
+use super::builds::{Build, Failed, Report, Role, view_id};
 use super::hand_over;
 use super::inputs::{Inputs, followed};
 use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
@@ -230,7 +230,9 @@ impl Reconciler {
         for table in tables {
             hand_over(timeline, table).await?;
         }
-        Ok(if matches!(role, Role::Dropped) && timeline.is_replaced(url) {
+        // A view that a draft has replaced is missing from the catalog, as a dropped one is.
+        let is_other = |current: Arc<Definition>| view_id(current.url()) != view_id(url);
+        Ok(if matches!(role, Role::Dropped) && timeline.current(url).is_some_and(is_other) {
             Role::Replaced
         } else {
             role

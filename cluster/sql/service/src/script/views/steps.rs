@@ -8,7 +8,7 @@ use object_store::path::Path;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
-use rainstorm_planner::catalog::{Materialization, TableDefinition};
+use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 
@@ -123,7 +123,6 @@ impl Scripts {
     ) -> Result<(), Stop> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let lineage = Lineage::of(catalog, view);
-        let kind = catalog.exact_table(view).map_or("materialized view", |it| it.kind_of_view());
         let job = build.job();
         if let Some(job) = &job {
             job.take_input_warnings(job.state() == JobState::Finished);
@@ -147,7 +146,7 @@ impl Scripts {
                 })
             });
         if let Some(reason) = notices.due_wait(reason, self.node.clock.instant()) {
-            send(events, Event::Warning(format!("{kind} '{view}' is {reason}"))).await?;
+            send(events, Event::Warning(format!("{} is {reason}", title(catalog, view)))).await?;
         }
         Ok(())
     }
@@ -169,14 +168,13 @@ impl Scripts {
 
     async fn has_acted(&self, step: &ViewStep, number: u64, build: &Build) -> Result<bool> {
         let (snapshot, name) = (self.planner.catalog.snapshot().await?, &step.name);
-        let table = snapshot.catalog.exact_table(name);
-        let (kind, record) =
-            (table.map_or("", |it| it.kind_of_view()), table.and_then(|it| it.materialization()));
+        let record = snapshot.catalog.exact_table(name).and_then(|it| it.materialization());
         let record = record.filter(|it| it.id == step.id).ok_or_else(|| dropped(name))?;
         let is_overtaken =
             record.build != number || record.is_suspended != (step.action == ViewAction::Suspend);
-        let failed =
-            |why: &str| Err(Error::Invalid(format!("cannot build {kind} '{name}': {why}")));
+        let failed = |why: &str| {
+            Err(Error::Invalid(format!("cannot build {}: {why}", title(&snapshot.catalog, name))))
+        };
         match (step.action, &build.report()) {
             (ViewAction::Build(wanted), _) if record.served == Some(wanted) => Ok(true),
             (ViewAction::Build(wanted), _) if is_overtaken || wanted != number => failed(
@@ -209,5 +207,15 @@ impl Scripts {
             build.removed.cancelled().await;
         }
         Ok(())
+    }
+}
+
+/// Returns how a message names a view, a sink, or the draft that CREATE OR REPLACE builds.
+fn title(catalog: &Catalog, name: &str) -> String {
+    let view = catalog.exact_table(name);
+    let transient = view.filter(|view| view.draft().is_some_and(|draft| draft.is_transient));
+    match transient.and_then(|draft| catalog.original_of(draft)) {
+        Some(original) => format!("the new version of materialized view '{}'", original.name),
+        None => format!("{} '{name}'", view.map_or("materialized view", |it| it.kind_of_view())),
     }
 }
