@@ -62,12 +62,12 @@ class Graph:
         connection.execute(statement)
         self.views[name] = query
 
-    def oracle(self, tables):
+    def oracle(self, tables, views=None):
         oracle = sqlite3.connect(":memory:")
         for table, key in TABLES.items():
             oracle.execute(f"CREATE TABLE {table} (id INT {key and 'PRIMARY KEY'}, k INT, v INT)")
             oracle.executemany(f"INSERT INTO {table} VALUES (?, ?, ?)", tables[table])
-        for name, query in list(self.views.items()):
+        for name, query in list((views or self.views).items()):
             oracle.execute(f"CREATE VIEW {name} AS {query}")
         return closing(oracle)
 

@@ -1,10 +1,13 @@
 //! Materialized views, tables without a connector, and SUBSCRIBE.
 
+mod drafts;
 mod failures;
 mod first_update;
 mod foreign_commits;
 mod purge;
 mod queries;
+mod replace;
+mod sinks;
 mod statements;
 mod subscribe;
 mod ticks;

@@ -18,7 +18,7 @@ async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
     cluster.sql(&definitions).await;
     for (statement, reason) in [
         ("DROP TABLE t", "materialized view 'a' depends on it"),
-        ("ALTER TABLE t ADD m INT", "materialized view 'a' depends on it"),
+        ("ALTER TABLE t RENAME n TO m", "materialized view 'a'"),
         ("CREATE OR REPLACE VIEW plain AS SELECT 1 AS n", "materialized view 'a' depends on it"),
         ("DROP FUNCTION twice", "materialized view 'a' depends on it"),
         ("DROP MATERIALIZED VIEW a", "view 'b' depends on it"),
@@ -51,6 +51,31 @@ async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
         cluster.run(["fs", "ls", "-r", "/"]).await.stdout + &cluster.run(["jobs"]).await.stdout;
     assert!(!left.contains("view-"), "{left}");
     assert_eq!(cluster.sql("SELECT * FROM t").await, ["1", "2"]);
+}
+
+#[tokio::test]
+async fn a_table_changes_under_its_running_views() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let definitions = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, unused STRING, n INT); INSERT INTO t VALUES (1, 'a', 10);
+         CREATE MATERIALIZED VIEW total {FRESH} AS SELECT SUM(n) AS s FROM t;
+         CREATE MATERIALIZED VIEW copy {FRESH} AS SELECT * FROM t"
+    );
+    cluster.sql(&definitions).await;
+    let jobs = "SELECT job_id FROM rainstorm.materialized_views WHERE name = 'total'";
+    let before = cluster.sql(jobs).await;
+    cluster.sql("ALTER TABLE t ADD m INT; INSERT INTO t VALUES (2, 'b', 20, 7)").await;
+    cluster.shows("SELECT * FROM copy", &["1,a,10", "2,b,20"]).await;
+    cluster.refuses("ALTER TABLE t DROP COLUMN unused", "'copy' reads its column 'unused'").await;
+    let changes = "DROP MATERIALIZED VIEW copy; ALTER TABLE t DROP COLUMN unused;
+        ALTER TABLE t RENAME TO u; ALTER MATERIALIZED VIEW total SET PARALLELISM 2;
+        ALTER MATERIALIZED VIEW total SET FRESHNESS = INTERVAL '0.5' SECOND;
+        INSERT INTO u VALUES (3, 30, 8); UPDATE u SET n = 11 WHERE id = 1; SELECT * FROM total";
+    assert_eq!(cluster.sql(changes).await, ["61"]);
+    assert_eq!(cluster.sql("SELECT * FROM u").await, ["1,11,", "2,20,7", "3,30,8"]);
+    let listed = cluster.sql("SHOW MATERIALIZED VIEWS").await;
+    assert_eq!(listed, ["total,500 ms,SELECT SUM(n) AS s FROM u"]);
+    assert_eq!(cluster.sql(jobs).await, before);
 }
 
 #[tokio::test]

@@ -7,14 +7,14 @@ use tokio::process::{Child, ChildStdout};
 use super::FRESH;
 use crate::{Ran, program};
 
-struct Subscriber {
+pub(super) struct Subscriber {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
     checkpoint: u64,
 }
 
 impl Subscriber {
-    async fn start(cluster: &Cluster, view: &str, header: &str) -> Self {
+    pub(super) async fn start(cluster: &Cluster, view: &str, header: &str) -> Self {
         Self::run(cluster, &format!("SUBSCRIBE {view}"), header).await
     }
 
@@ -31,7 +31,7 @@ impl Subscriber {
     }
 
     /// Expects the changes of one checkpoint, which is later than the last.
-    async fn receives(&mut self, changes: &[(&str, &str)]) {
+    pub(super) async fn receives(&mut self, changes: &[(&str, &str)]) {
         let last = self.checkpoint;
         for (index, change) in changes.iter().enumerate() {
             let line = self.line().await;
@@ -68,11 +68,12 @@ async fn a_subscriber_gets_the_rows_and_then_each_change() {
     keyless.receives(&[("-D", ""), ("+I", "a")]).await;
     appended.receives(&[("+I", "two")]).await;
 
-    cluster.sql("DROP MATERIALIZED VIEW keyed; REFRESH MATERIALIZED VIEW appended").await;
-    for subscriber in [keyed, appended] {
-        let ran = Ran::from(subscriber.child.wait_with_output().await.unwrap());
-        assert!(ran.stderr.contains("it has been dropped or rebuilt"), "{}", ran.stderr);
-    }
+    cluster.sql("REFRESH MATERIALIZED VIEW appended; INSERT INTO log VALUES ('three')").await;
+    appended.receives(&[("+I", "three")]).await;
+
+    cluster.sql("DROP MATERIALIZED VIEW keyed").await;
+    let ran = Ran::from(keyed.child.wait_with_output().await.unwrap());
+    assert!(ran.stderr.contains("it has been dropped"), "{}", ran.stderr);
 }
 
 #[tokio::test]

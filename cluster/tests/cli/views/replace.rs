@@ -1,0 +1,83 @@
+//! CREATE OR REPLACE MATERIALIZED VIEW.
+
+use rainstorm_testing::Cluster;
+
+use super::FRESH;
+use super::subscribe::Subscriber;
+use crate::program;
+
+pub(super) const TOTALS: &str = "SET 'parallelism.default' = '1';
+    CREATE TABLE t (id INT PRIMARY KEY, k STRING, n INT);
+    INSERT INTO t VALUES (1, 'a', 1), (2, 'a', 2), (3, 'b', 0);
+    CREATE MATERIALIZED VIEW v AS SELECT k, SUM(n) AS s, COUNT(*) AS c FROM t GROUP BY k;
+    CREATE MATERIALIZED VIEW total AS SELECT SUM(s) AS s FROM v";
+const JOBS: &str = "SELECT name, job_id FROM rainstorm.materialized_views";
+
+fn replace(query: &str) -> String {
+    format!("SET 'parallelism.default' = '1'; CREATE OR REPLACE MATERIALIZED VIEW v AS {query}")
+}
+
+#[tokio::test]
+async fn dependents_and_subscribers_get_the_difference() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.sql(TOTALS).await;
+    let mut subscriber = Subscriber::start(&cluster, "v", "op,checkpoint,k,s,c").await;
+    subscriber.receives(&[("+I", "a,3,2"), ("+I", "b,0,1")]).await;
+    let dependent = cluster.sql(JOBS).await.remove(0);
+
+    let doubled = "SELECT k, 2 * SUM(n) AS s, COUNT(*) AS c, k || '!' AS more FROM t GROUP BY k";
+    let plan = cluster.sql(&format!("EXPLAIN ALTER MATERIALIZED TABLE v AS {doubled}")).await;
+    assert_eq!(plan, ["kept: the position in table 't'", "kept: the state of GROUP BY k"]);
+    assert_eq!(cluster.sql(&format!("{}; SELECT * FROM total", replace(doubled))).await, ["6"]);
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["a,6,2,a!", "b,0,1,b!"]);
+    subscriber.receives(&[("-U", "a,3,2"), ("+U", "a,6,2")]).await;
+
+    let largest = "SELECT k, CAST(MAX(n) AS BIGINT) AS s, COUNT(*) AS c FROM t GROUP BY k";
+    let plan = cluster.sql(&format!("EXPLAIN ALTER MATERIALIZED VIEW v AS {largest}")).await;
+    assert!(plan[0].contains("read again: table 't', because the aggregate max(n)"), "{plan:?}");
+    cluster.sql(&replace(largest)).await;
+    subscriber.receives(&[("-U", "a,6,2"), ("+U", "a,2,2")]).await;
+    let script = "UPDATE t SET n = 5 WHERE id = 3; SELECT * FROM total";
+    assert_eq!(cluster.sql(script).await, ["7"]);
+    subscriber.receives(&[("-U", "b,0,1"), ("+U", "b,5,1")]).await;
+
+    let jobs = cluster.sql(JOBS).await;
+    assert_eq!(jobs[0], dependent);
+    cluster.sql(&replace(largest)).await;
+    assert_eq!(cluster.sql(JOBS).await, jobs);
+}
+
+#[tokio::test]
+async fn a_replacement_that_fails_or_is_refused_changes_nothing() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.sql(TOTALS).await;
+    let before = (cluster.sql("SHOW MATERIALIZED VIEWS").await, cluster.sql(JOBS).await);
+    for (query, reason) in [
+        ("SELECT k, 1 / SUM(n) AS s FROM t GROUP BY k", "new version of materialized view 'v'"),
+        ("SELECT k, COUNT(*) AS c FROM t GROUP BY k", "'total' reads its column 's'"),
+        ("SELECT k, MAX(k) AS s FROM t GROUP BY k", "the type of its column 's'"),
+        ("SELECT 'a' AS k, s FROM total", "reads that view, or a view of it"),
+    ] {
+        cluster.refuses(&replace(query), reason).await;
+    }
+    assert_eq!((cluster.sql("SHOW MATERIALIZED VIEWS").await, cluster.sql(JOBS).await), before);
+    let script = "INSERT INTO t VALUES (4, 'b', 4); SELECT * FROM total";
+    assert_eq!(cluster.sql(script).await, ["7"]);
+}
+
+#[tokio::test]
+async fn dependents_of_an_append_only_view_follow_its_replacement_and_can_be_dropped() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let definitions = format!(
+        "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2), (3);
+         CREATE MATERIALIZED VIEW v {FRESH} AS SELECT n FROM t;
+         CREATE MATERIALIZED VIEW total {FRESH} AS SELECT SUM(n) AS s FROM v"
+    );
+    cluster.sql(&definitions).await;
+    cluster.sql(&replace("SELECT 2 * n AS n FROM t WHERE n > 1")).await;
+    cluster.shows("SELECT * FROM total", &["10"]).await;
+    assert_eq!(cluster.sql("INSERT INTO t VALUES (4); SELECT * FROM total").await, ["18"]);
+    cluster.sql("DROP MATERIALIZED VIEW total").await;
+    let left = cluster.run(["fs", "ls", "-r", "/"]).await.stdout;
+    assert!(!left.contains("view-total"), "{left}");
+}

@@ -1,0 +1,182 @@
+"""Views are replaced by random queries during writes and faults. SQLite computes the batch answers.
+
+REPLACEMENTS sets the least number of replacements, TIMELINE_FAULTS the number of faults, and SEED
+repeats the queries.
+"""
+
+import os
+from collections import Counter
+from contextlib import closing
+from functools import partial
+
+import psycopg
+import pytest
+from database import Database, Faults, Session, is_fault, running, subscribe
+from host import wait_until
+from test_timeline_graphs import SEED, TABLES, Graph, inject
+
+REPLACEMENTS = int(os.environ.get("REPLACEMENTS", "25"))
+
+RANKED = """SELECT k, {value} AS v FROM (SELECT k, v, ROW_NUMBER() OVER ({partition} ORDER BY
+    v {direction}, k) AS place FROM %s WHERE v IS NOT NULL) WHERE place <= {limit}"""
+GROUPED = "SELECT k, {aggregate} AS v FROM {a} WHERE {filter} GROUP BY k HAVING {having}"
+SHAPES = [
+    "SELECT k, {value} AS v FROM {a} WHERE {filter}",
+    "SELECT DISTINCT k, {value} AS v FROM {a} WHERE {filter}",
+    GROUPED,
+    GROUPED,
+    "SELECT COUNT(*) AS k, {aggregate} AS v FROM {a} WHERE {filter}",
+    f"SELECT k % 2 AS k, SUM({{value}}) AS v FROM ({GROUPED}) GROUP BY k % 2",
+    "SELECT x.k, {pair} AS v FROM {a} x {join} {b} y ON {on} WHERE {outer}",
+    "SELECT x.k, SUM({pair}) AS v FROM {a} x {join} {b} y ON {on} GROUP BY x.k HAVING {having}",
+    f"SELECT x.k, {{pair}} AS v FROM ({GROUPED}) x {{join}} {{b}} y ON {{on}}",
+    f"SELECT k, {{value}} AS v FROM {{b}} UNION ALL {GROUPED}",
+    "SELECT k, {value} AS v FROM {a} WHERE k {negation} IN (SELECT k FROM {b} WHERE {filter})",
+    RANKED % "{a}",
+    RANKED % f"({GROUPED})",
+]
+CLAUSES = {
+    "value": ["v", "v + 1", "v * k", "v % 3"],
+    "aggregate": [
+        "SUM(v)",
+        "SUM(v) * 2",
+        "COUNT(*)",
+        "SUM(v) + COUNT(*)",
+        "MAX(v)",
+        "COUNT(DISTINCT v)",
+    ],
+    "filter": ["TRUE", "v > 2", "k < 3", "v % 3 <> 1"],
+    "having": ["TRUE", "COUNT(*) > 1", "COUNT(*) < 3"],
+    "join": ["JOIN", "LEFT JOIN", "FULL JOIN"],
+    "on": ["x.k = y.k", "x.k = y.k AND x.v < y.v", "x.v = y.v"],
+    "pair": ["x.v + y.v", "x.v - y.v", "x.v", "y.v"],
+    "outer": ["TRUE", "COALESCE(x.v + y.v, 0) < 9"],
+    "negation": ["", "NOT"],
+    "partition": ["PARTITION BY k", ""],
+    "direction": ["ASC", "DESC"],
+    "limit": ["1", "2", "3"],
+}
+
+
+class Pipeline(Graph):
+    def __init__(self, database, seed):
+        super().__init__(database, seed)
+        self.writes = Graph(database, seed + 1)
+        # The shape and the clauses of each view.
+        self.choices = {}
+        # The queries of all views after each replacement, the last of which may be in progress.
+        self.history = [{}]
+        self.outcomes = Counter()
+
+    def choose(self, name):
+        """Mostly changes one clause of the view's query, so that some of its state is kept."""
+        pick = self.random.choice
+        relations = [*TABLES, *(it for it in self.views if it < name)]
+        options = CLAUSES | {"a": relations, "b": relations}
+        if name not in self.choices or self.random.random() < 0.15:
+            return pick(SHAPES), {clause: pick(texts) for clause, texts in options.items()}
+        shape, chosen = self.choices[name]
+        clause = pick([it for it in options if f"{{{it}}}" in shape])
+        return shape, chosen | {
+            clause: pick([it for it in options[clause] if it != chosen[clause]])
+        }
+
+    def replace(self, session, name):
+        shape, chosen = self.choose(name)
+        query = shape.format(**chosen)
+        statement = f"""CREATE OR REPLACE MATERIALIZED VIEW {name}
+            FRESHNESS = INTERVAL '0.2' SECOND AS {query}"""
+        print(statement)
+        self.history.append(self.views | {name: query})
+        try:
+            if name in self.views:
+                plan = " ".join(line for (line,) in session.insist(f"EXPLAIN {statement}"))
+                print(plan)
+                self.outcomes["read again" if "read again" in plan else "kept"] += 1
+            tasks = self.random.randint(1, 3)
+            session.insist(f"SET 'parallelism.default' = '{tasks}'; {statement}")
+        except psycopg.errors.DependentObjectsStillExist as error:
+            print(error)
+            self.outcomes["refused"] += 1
+            self.history.append(self.views)
+        else:
+            self.views, self.choices[name] = self.history[-1], (shape, chosen)
+            self.history.append(self.views)
+
+    def compare(self, read):
+        """All views must have the rows of one version of the pipeline that existed meanwhile."""
+        first = max(len(self.history) - 2, 0)
+        selects = [f"SELECT '{table}', id, k, v FROM {table}" for table in TABLES]
+        selects += [f"SELECT '{view}', 0, k, v FROM {view}" for view in self.views]
+        if (rows := read(" UNION ALL ".join(selects))) is None:
+            return
+        tables = {table: [row[1:] for row in rows if row[0] == table] for table in TABLES}
+        found = {it: Counter(row[2:] for row in rows if row[0] == it) for it in self.views}
+        expected = []
+        for views in self.history[first:]:
+            with self.oracle(tables, views) as oracle:
+                expected.append(
+                    {it: Counter(oracle.execute(f"SELECT * FROM {it}")) for it in views}
+                )
+        assert found in expected, f"{self.history[first:]} over {tables}"
+
+    def keep_writing(self, has_ended):
+        with closing(Session(self.database)) as session:
+            while not has_ended.wait(0.15):
+                session.attempt(self.writes.statement()[0])
+
+    def keep_reading(self, has_ended):
+        with closing(Session(self.database)) as session:
+            while not has_ended.wait(0.5):
+                self.compare(session.attempt)
+
+
+def follow(database, view, rows, has_ended):
+    """Keeps `rows` equal to the sum of a subscription's changes. Only a fault may end it."""
+    while not has_ended.wait(0.2):
+        try:
+            with closing(database.connect()) as connection:
+                rows.clear()
+                for op, _, *fields in subscribe(connection, view, has_ended):
+                    row = tuple(None if it == "\\N" else int(it) for it in fields)
+                    rows[row] += 1 if op[0] == "+" else -1
+                    assert rows[row] >= 0, f"{view} retracts {row}, which it does not have"
+        except psycopg.Error as error:
+            if not is_fault(error):
+                raise
+
+
+@pytest.mark.long
+def test_a_replaced_view_and_its_dependents_equal_their_queries(rainstorm):
+    print(f"SEED={SEED}")
+    database = Database(rainstorm, masters=1, workers=2)
+    pipeline, subscribed = Pipeline(database, SEED), Counter()
+    with closing(Session(database)) as session:
+        for table, key in TABLES.items():
+            session.insist(f"CREATE TABLE {table} (id BIGINT {key}, k BIGINT, v BIGINT)")
+        # Otherwise the first UPDATE rebuilds the views, which a reader may have to wait for.
+        session.insist("INSERT INTO plain VALUES (0, 0, 0); DELETE FROM plain WHERE id = 0")
+        for _ in range(10):
+            session.insist(pipeline.writes.statement()[0])
+        for name in ("v0", "v1", "v2", "v3"):
+            pipeline.replace(session, name)
+
+        def replace_one():
+            pipeline.replace(session, pipeline.random.choice(list(pipeline.views)))
+            pipeline.compare(session.insist)
+
+        with running(partial(follow, database, "v1", subscribed)) as has_failed:
+            with running(pipeline.keep_writing, pipeline.keep_reading) as has_stopped:
+                with running(partial(inject, Faults(database, SEED))) as has_ended:
+                    while not (has_ended.is_set() or has_stopped.is_set() or has_failed.is_set()):
+                        replace_one()
+                while pipeline.outcomes.total() < REPLACEMENTS and not has_stopped.is_set():
+                    replace_one()
+            session.insist("FLUSH")
+            pipeline.compare(session.insist)
+            last = Counter(session.insist("SELECT * FROM v1"))
+            wait_until(
+                "the subscriber has the rows", lambda: has_failed.is_set() or +subscribed == last
+            )
+    print(pipeline.outcomes)
+    assert pipeline.outcomes["refused"] < pipeline.outcomes.total() / 3
