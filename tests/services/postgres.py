@@ -77,13 +77,17 @@ class Postgres:
             result = connection.execute(text.encode())
             return result.fetchall() if result.description else []
 
-    def cdc(self, table: str, more: str = "", user: str = "postgres") -> str:
-        """Returns the WITH clause that reads the changes of a table."""
+    def source(self, more: str = "", user: str = "postgres") -> str:
+        """Returns the WITH clause of a source that mirrors the database."""
         return (
             f"WITH ('connector' = 'postgres-cdc', 'hostname' = '127.0.0.1', "
-            f"'port' = '{self.port}', 'username' = '{user}', 'database-name' = '{self.database}', "
-            f"'table-name' = '{table}'{more and ', '}{more})"
+            f"'port' = '{self.port}', 'username' = '{user}', 'database-name' = '{self.database}'"
+            f"{more and ', '}{more})"
         )
+
+    def cdc(self, table: str, more: str = "", user: str = "postgres") -> str:
+        """Returns the WITH clause that reads the changes of a table."""
+        return self.source(f"'table-name' = '{table}'{more and ', '}{more}", user)
 
     def jdbc(self, table: str, more: str = "", user: str = "postgres") -> str:
         """Returns the WITH clause that scans or writes a table."""
