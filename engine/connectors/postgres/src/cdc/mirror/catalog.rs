@@ -9,6 +9,7 @@ use tokio_postgres::Statement;
 
 use super::publication::Publication;
 use super::stored::State;
+use super::writers::POLL_INTERVAL;
 use crate::cdc::changes::incompatible;
 use crate::cdc::fingerprint::{Guard, Mirrored, Statements};
 use crate::cdc::slot::check_server;
@@ -188,6 +189,16 @@ impl Catalog {
     pub(super) async fn log_ends(&self) -> Result<(Lsn, Lsn)> {
         let row = self.query_one(LOG_ENDS, &[]).await.map_err(of_client)?;
         Lsn::parse(row.get(0)).zip(Lsn::parse(row.get(1))).ok_or_else(malformed)
+    }
+
+    /// Waits until the log can be read up to `lsn`, and returns how far it can.
+    pub(super) async fn await_flush(&self, server: &Server, lsn: Lsn) -> Result<Lsn> {
+        loop {
+            match self.log_ends().await? {
+                (_, flushed) if flushed >= lsn => return Ok(flushed),
+                _ => server.context.clock.sleep(POLL_INTERVAL).await,
+            }
+        }
     }
 
     /// Makes the server flush its log soon, by committing a transaction that has an id but no change.

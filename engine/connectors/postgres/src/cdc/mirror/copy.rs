@@ -18,6 +18,7 @@ use super::stored::State;
 use crate::cdc::changes::incompatible;
 use crate::cdc::publication::of_change;
 use crate::connection::fields::malformed;
+use crate::connection::replication::Lsn;
 use crate::copy::Splitter;
 use crate::error::{Context, of_client, permanent, transient};
 use crate::types::RowDecoder;
@@ -137,6 +138,7 @@ pub(super) async fn begin(
         shape: shape.clone(),
         source: Arc::clone(source),
         catalog,
+        end,
     };
     Ok(Copy {
         rows: futures::stream::try_unfold(reader, Reader::next).boxed(),
@@ -153,6 +155,8 @@ struct Reader {
     shape: Shape,
     source: Arc<Source>,
     catalog: Catalog,
+    /// The end of the log at the snapshot.
+    end: Lsn,
 }
 
 impl Reader {
@@ -166,6 +170,8 @@ impl Reader {
             } else {
                 self.lines = None;
                 self.catalog.run("COMMIT").await?;
+                // Until then, a crash of the server could undo a transaction that the rows include.
+                self.catalog.await_flush(&self.source.server, self.end).await?;
             }
         }
         let Some(last) = last else {

@@ -27,6 +27,7 @@ use crate::cdc::history::{Replay, Replayed};
 use crate::cdc::log::{HEARTBEAT_INTERVAL, Heartbeat, Monitor};
 use crate::cdc::pgoutput::{self, Begin, Relation};
 use crate::cdc::position::Witness;
+use crate::cdc::publication::SOURCE_PREFIX;
 use crate::cdc::session::Feedback;
 use crate::cdc::slot::{Slot, check_position, confirmed, start_command};
 use crate::connection::replication::{Incoming, Lsn, Replication};
@@ -36,6 +37,10 @@ use crate::error::{of_client, transient};
 /// How often a busy slot is looked at before that is an error. The server notices within a moment
 /// that the previous log has been dropped.
 const BUSY_ATTEMPTS: usize = 100;
+
+const END_READER: &str = "SELECT pg_terminate_backend(a.pid) FROM pg_replication_slots s \
+    JOIN pg_stat_activity a ON a.pid = s.active_pid WHERE s.slot_name::text = $1 \
+    AND a.usename = current_user AND a.application_name = 'rainstorm'";
 
 type Events = Vec<LogEvent>;
 
@@ -57,12 +62,7 @@ pub(super) async fn follow(
         Box::pin(Replication::connect(server))
     )?;
     check_position(&checks, &mut replication, &position).await?;
-    for _ in 0..BUSY_ATTEMPTS {
-        if Slot::find(&checks, &position.slot).await?.is_none_or(|slot| slot.user.is_none()) {
-            break;
-        }
-        server.context.clock.sleep(POLL_INTERVAL).await;
-    }
+    await_free_slot(source, &checks, &position.slot).await?;
     let Witness { lsn, commit } = position.witness;
     let is_read = |(_, oid): (_, u32)| {
         tables.iter().any(|(_, state)| state.oid == oid && state.is_followed && state.from <= lsn)
@@ -97,6 +97,21 @@ pub(super) async fn follow(
         ready: VecDeque::new(),
         _task: AbortOnDropHandle::new(task),
     }))
+}
+
+/// Waits briefly for the previous reader of a slot. It ends a reader that stays, unless the user has named
+/// the slot: that can only be a former leader, whose loss the server would notice after a minute.
+async fn await_free_slot(source: &Source, catalog: &Catalog, slot: &str) -> Result<()> {
+    for attempt in 0..BUSY_ATTEMPTS {
+        if Slot::find(catalog, slot).await?.is_none_or(|slot| slot.user.is_none()) {
+            break;
+        }
+        if attempt == BUSY_ATTEMPTS / 2 && slot.starts_with(SOURCE_PREFIX) {
+            catalog.query(END_READER, &[&slot]).await.map_err(of_client)?;
+        }
+        source.server.context.clock.sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 struct SourceLog {
@@ -184,6 +199,7 @@ impl Session {
         let (statement, mut known) = (statement.map_err(of_client)?, String::new());
         loop {
             self.source.server.context.clock.sleep(HEARTBEAT_INTERVAL).await;
+            self.source.close_idle_connections();
             let snapshot = self.watches.query_one(&statement, &[]).await.map_err(of_client)?.get(0);
             if std::mem::replace(&mut known, snapshot) != known {
                 let new = self.watches.digests(oids, &self.source.publication).await?;

@@ -17,6 +17,7 @@ mod writers;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -26,6 +27,7 @@ use rainstorm_core::connector::upstream::{
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionError, OptionResult, Options};
+use rainstorm_core::time::Instant;
 
 use self::catalog::Catalog;
 use self::publication::Publication;
@@ -42,8 +44,8 @@ use crate::connection::Server;
 use crate::connection::replication::{Lsn, Replication};
 use crate::error::permanent;
 
-/// How many connections are kept between calls. A copy needs two.
-const IDLE_CONNECTIONS: usize = 2;
+/// How long a connection is kept after a call, as for the next range of a copy.
+const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// The database of one shared source.
 #[derive(Debug)]
@@ -57,7 +59,8 @@ struct Source {
     schema: String,
     slot: String,
     publication: Publication,
-    idle: Mutex<Vec<Catalog>>,
+    /// The connections that no call uses, each with the time of its last use.
+    idle: Mutex<Vec<(Catalog, Instant)>>,
     /// The oids of the subscribed tables, by which a table is unsubscribed after it was renamed.
     subscribed: Mutex<BTreeSet<(RemoteName, u32)>>,
 }
@@ -112,7 +115,9 @@ impl Mirror {
 impl Source {
     /// Returns an idle connection, or else a new one.
     async fn catalog(&self) -> Result<Catalog> {
-        let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find(|it| !it.is_closed());
+        let idle = std::iter::from_fn(|| lock(&self.idle).pop())
+            .map(|(it, _)| it)
+            .find(|it| !it.is_closed());
         match idle {
             Some(catalog) => Ok(catalog),
             None => Box::pin(Catalog::connect(&self.server)).await,
@@ -121,10 +126,12 @@ impl Source {
 
     /// Keeps a connection that is outside any transaction. After an error it is dropped instead.
     fn keep(&self, catalog: Catalog) {
-        let mut idle = lock(&self.idle);
-        if idle.len() < IDLE_CONNECTIONS {
-            idle.push(catalog);
-        }
+        lock(&self.idle).push((catalog, self.server.context.clock.instant()));
+    }
+
+    fn close_idle_connections(&self) {
+        let now = self.server.context.clock.instant();
+        lock(&self.idle).retain(|(_, used)| now.since(*used) < IDLE_TIME);
     }
 
     /// Returns a position after which the log of an existing slot has no change that is older than
@@ -133,12 +140,7 @@ impl Source {
         Writers::OfServer.wait(&self.server, catalog).await?;
         let (inserted, _) = catalog.log_ends().await?;
         catalog.request_flush().await?;
-        loop {
-            match catalog.log_ends().await? {
-                (_, flushed) if flushed >= inserted => return Ok(flushed),
-                _ => self.server.context.clock.sleep(writers::POLL_INTERVAL).await,
-            }
-        }
+        catalog.await_flush(&self.server, inserted).await
     }
 }
 
