@@ -41,6 +41,9 @@ pub struct SharedSource {
     pub restarts: u64,
     /// The tables of the database that it has left out, each with the reason.
     pub skipped: BTreeMap<String, String>,
+    /// Whether it leaves its database alone, because the cluster was restored from a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_detached: bool,
 }
 
 /// What makes a table the mirror of one in another database.
@@ -216,6 +219,17 @@ impl Catalog {
         if self.relations_in(&schema).is_empty() {
             self.remove_exact(Namespace::Schema, &schema);
         }
+    }
+
+    /// Makes the source with this id leave its database alone, until it is refreshed or its options are set.
+    #[doc(hidden)]
+    pub fn detach_source(&mut self, id: &str) {
+        let Some(mut own) = self.source_with_id(id).map(|own| TableDefinition::clone(own)) else {
+            return;
+        };
+        let source = own.shared_source().map(|source| SharedSource { is_detached: true, ..source });
+        own.set_attribute(SOURCE, source.as_ref());
+        self.put_relation(super::Relation::Table(Arc::new(own)));
     }
 
     /// Returns the name of the source that a table holds.

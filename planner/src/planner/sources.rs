@@ -98,6 +98,7 @@ impl ScriptPlanner<'_> {
             last_table: 0,
             restarts: 0,
             skipped: BTreeMap::new(),
+            is_detached: false,
         };
         check_source(&record, options, name.span)?;
         self.create_schema(name, false, None)?;
@@ -239,7 +240,6 @@ impl ScriptPlanner<'_> {
             let (table, _) = self.table_of_source(source, name)?;
             self.drop_mirror(table, cascades, name.span)?;
         }
-        self.put_source(source, Vec::new(), false);
         Ok(format!("source {} altered", source.name))
     }
 
@@ -249,6 +249,7 @@ impl ScriptPlanner<'_> {
         let mut tables = named.collect::<Result<Vec<_>, SqlError>>()?;
         if names.is_empty() {
             source.record.restarts += 1;
+            source.record.is_detached = false;
             tables.extend(self.session.catalog.tables_of_source(&source.record.id).cloned());
         }
         let mut awaited = Vec::new();
@@ -279,6 +280,7 @@ impl ScriptPlanner<'_> {
             return Err(error.with_help("it changes only the address, the login and TLS").into());
         }
         source.record.options.extend(options.iter().map(|it| (it.key.clone(), it.value.clone())));
+        source.record.is_detached = false;
         check_source(&source.record, options, source.span)?;
         self.put_source(&source, Vec::new(), false);
         Ok(format!("source {} altered", source.name))

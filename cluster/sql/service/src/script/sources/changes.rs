@@ -30,6 +30,11 @@ impl TableEvent {
         Self::Changes(RowChanges { rows, is_deletion, transactions, incomplete: Vec::new() })
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        let Self::Changes(changes) = self else { return 0 };
+        changes.rows.get_array_memory_size() + size_of_val(changes.transactions.as_slice())
+    }
+
     pub(super) fn transactions(&self) -> &[TransactionId] {
         match self {
             Self::Changes(changes) => &changes.transactions,

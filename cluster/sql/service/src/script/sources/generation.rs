@@ -21,6 +21,7 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{GenerationId, TableDefinition};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
+use tokio::task::{AbortHandle, Id};
 
 use super::changes::{TableEvent, resolve, rewritten, since_truncation, whole_rows};
 use super::status::Progress;
@@ -73,12 +74,21 @@ pub(super) struct Copied {
     end: String,
 }
 
+/// The task that reads a range. Dropping it ends the task.
+struct Request(AbortHandle);
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 /// A copy that is under way. It is only in memory.
 #[derive(Default)]
 struct Reading {
     /// The events that the next snapshot may lack.
     recent: Vec<TableEvent>,
-    is_requested: bool,
+    request: Option<Request>,
     /// Whether a range has been read, so that the events before `recent` are known to be visible.
     has_begun: bool,
     copied: Option<Copied>,
@@ -209,7 +219,7 @@ impl Generation {
         timeline.mirrored_rows(&self.relation).await
     }
 
-    /// Returns the next request of its copy, if one is due. Its result must be [received](Self::receive).
+    /// Returns the next request of its copy, if one is due. Its task must be [noted](Self::note_task).
     pub(super) fn request(
         &mut self,
         upstream: &Arc<dyn Upstream>,
@@ -222,7 +232,7 @@ impl Generation {
             doubtful => KeyRange::Key(doubtful?.clone()),
         };
         let reading = self.reading.get_or_insert_default();
-        if reading.copied.is_some() || std::mem::replace(&mut reading.is_requested, true) {
+        if reading.copied.is_some() || reading.request.is_some() {
             return None;
         }
         let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
@@ -248,9 +258,21 @@ impl Generation {
         })
     }
 
+    pub(super) fn note_task(&mut self, task: AbortHandle) {
+        let request = Request(task);
+        if let Some(reading) = &mut self.reading {
+            reading.request = Some(request);
+        }
+    }
+
+    /// Returns whether it still wants the result of this task. An earlier one may have other columns.
+    pub(super) fn awaits(&self, task: Id) -> bool {
+        self.reading.iter().flat_map(|it| &it.request).any(|request| request.0.id() == task)
+    }
+
     pub(super) fn receive(&mut self, copied: Copied) {
         if let Some(reading) = &mut self.reading {
-            (reading.copied, reading.is_requested, reading.has_begun) = (Some(copied), false, true);
+            (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
         }
     }
 

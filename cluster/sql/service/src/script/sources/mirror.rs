@@ -33,8 +33,14 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// A commit takes no further transactions once it has this many rows.
 const COMMIT_ROWS: usize = 50_000;
+/// How much memory the changes of one transaction may take. The table with most of them is then copied
+/// again instead.
+const TRANSACTION_MIB: usize = 128;
 /// How many tables are copied at a time.
 const COPIES_MAX: usize = 4;
+
+const DETACHED: &str = "the restore of a backup has stopped it, because the original cluster may still \
+    use its replication slot; ALTER SOURCE … SET with any of its options resumes it";
 
 /// What the timeline stores about a source.
 #[derive(Serialize, Deserialize)]
@@ -94,6 +100,9 @@ async fn attempt(
         return Ok(true);
     };
     let record = definition.insert(own.shared_source().ok_or_else(|| unreadable(own))?).clone();
+    if record.is_detached {
+        return Err(Error::Invalid(DETACHED.to_owned()));
+    }
     let (upstream, relation) = (
         upstream_of(&record, &scripts.node.connectors)?,
         own.managed().ok_or_else(|| unreadable(own))?,
@@ -116,6 +125,7 @@ async fn attempt(
         events,
         open,
         copies,
+        is_connected: false,
     };
     let planner = Arc::clone(&mirror.scripts.planner);
     // A call to the database may wait for long, and must not outlast the options that it was made with.
@@ -194,8 +204,33 @@ struct Mirror {
     stored_at: Instant,
     /// The events of whole transactions that are not committed yet, and those of the next transaction.
     events: BTreeMap<Key, Vec<TableEvent>>,
-    open: Vec<(Key, TableEvent)>,
+    open: OpenTransaction,
     copies: JoinSet<(Key, Result<Copied>)>,
+    /// Whether the log has had an end. A log that is not the source's may fail only after it is opened.
+    is_connected: bool,
+}
+
+/// The events since the last end of the log.
+#[derive(Default)]
+struct OpenTransaction {
+    events: Vec<(Key, TableEvent)>,
+    bytes: usize,
+}
+
+impl OpenTransaction {
+    fn push(&mut self, key: Key, event: TableEvent) {
+        self.bytes += event.memory_bytes();
+        self.events.push((key, event));
+    }
+
+    /// Returns the generation with the largest share, if the transaction is too large.
+    fn overflowing(&self) -> Option<Key> {
+        let mut shares = BTreeMap::<Key, usize>::new();
+        for (key, event) in (self.bytes > TRANSACTION_MIB << 20).then_some(&self.events)? {
+            *shares.entry(*key).or_default() += event.memory_bytes();
+        }
+        shares.into_iter().max_by_key(|(_, bytes)| *bytes).map(|(key, _)| key)
+    }
 }
 
 impl Mirror {
@@ -209,7 +244,7 @@ impl Mirror {
             let (keys, subscriptions) = self.tables.followed();
             let log = self.upstream.follow(&self.position, subscriptions).await?;
             Box::pin(self.read(log, &keys)).await?;
-            self.open.clear();
+            self.open = OpenTransaction::default();
         }
     }
 
@@ -252,19 +287,22 @@ impl Mirror {
         changes.mark_changed();
         loop {
             self.request_copies();
-            let mut is_due = false;
+            let (mut is_due, was_connected) = (false, self.is_connected);
             tokio::select! {
                 event = log.next() => {
                     if let Some((key, revision)) = self.take(event?, log.as_mut(), keys)? {
                         self.commit().await?;
-                        self.interrupt_copies();
                         return self.tables.revise(key, revision).await;
                     }
+                    if let Some(key) = self.open.overflowing() {
+                        return self.copy_instead(key).await;
+                    }
                 }
-                Some(done) = self.copies.join_next() => {
-                    let (key, copied) = done.map_err(|error| Error::Internal(error.to_string()))?;
-                    self.tables.receive(key, copied);
-                }
+                Some(done) = self.copies.join_next_with_id() => match done {
+                    Ok((task, (key, copied))) => self.tables.receive(key, task, copied),
+                    Err(error) if error.is_cancelled() => {}
+                    Err(error) => return Err(Error::Internal(error.to_string())),
+                },
                 () = self.tables.subscribed() => is_due = true,
                 _ = changes.changed() => is_due = true,
                 () = clock.sleep_until(next_report) => is_due = self.tables.is_waiting(),
@@ -272,8 +310,10 @@ impl Mirror {
             is_due |= self.commit().await?;
             log.confirm(&self.stored);
             let is_outdated = is_due && self.tables.reconcile().await?;
-            if is_due || clock.instant() >= next_report {
-                self.report(log.obstacle(), true);
+            if is_due || self.is_connected != was_connected || clock.instant() >= next_report {
+                let obstacle = log.obstacle();
+                let is_known = self.is_connected || obstacle.is_some();
+                self.report(obstacle, is_known);
                 next_report = clock.instant() + REPORT_INTERVAL;
             }
             if is_outdated || self.tables.followed_keys().ne(keys.iter().copied()) {
@@ -289,7 +329,7 @@ impl Mirror {
         log: &mut dyn Log,
         keys: &[Key],
     ) -> Result<Option<(Key, Revision)>> {
-        let (mut event, mut rows) = (first, 0);
+        let (mut event, mut rows, mut bytes) = (first, 0, 0);
         let key = |index: usize| {
             keys.get(index)
                 .copied()
@@ -299,16 +339,17 @@ impl Mirror {
             match event {
                 LogEvent::Changes(table, changes) => {
                     rows += changes.rows.num_rows();
-                    self.open.push((key(table)?, TableEvent::Changes(changes)));
+                    self.open.push(key(table)?, TableEvent::Changes(changes));
                 }
                 LogEvent::Truncation(table, id) => {
-                    self.open.push((key(table)?, TableEvent::Truncation(id)));
+                    self.open.push(key(table)?, TableEvent::Truncation(id));
                 }
                 LogEvent::End { position, states } => {
-                    self.position = position;
-                    self.open
-                        .drain(..)
-                        .for_each(|(key, event)| self.events.entry(key).or_default().push(event));
+                    (self.position, self.is_connected) = (position, true);
+                    bytes += self.open.bytes;
+                    for (key, event) in std::mem::take(&mut self.open).events {
+                        self.events.entry(key).or_default().push(event);
+                    }
                     for (table, state) in states {
                         self.tables
                             .generations
@@ -318,7 +359,8 @@ impl Mirror {
                 }
                 LogEvent::Revised(table, revision) => return Ok(Some((key(table)?, revision))),
             }
-            match (rows < COMMIT_ROWS).then(|| log.next().now_or_never()).flatten() {
+            let has_room = rows < COMMIT_ROWS && bytes + self.open.bytes <= TRANSACTION_MIB << 20;
+            match has_room.then(|| log.next().now_or_never()).flatten() {
                 Some(next) => event = next?,
                 None => return Ok(None),
             }
@@ -336,15 +378,19 @@ impl Mirror {
                 may_read.then(|| generation.request(&self.upstream, &self.scripts.node.connectors));
             if let Some(request) = request.flatten() {
                 free -= usize::from(is_new);
-                self.copies.spawn(async move { (key, request.await) });
+                generation.note_task(self.copies.spawn(async move { (key, request.await) }));
             }
         }
     }
 
-    /// Gives up the ranges that are being read with columns that may be outdated.
-    fn interrupt_copies(&mut self) {
-        self.copies = JoinSet::new();
-        self.tables.generations.values_mut().for_each(super::generation::Generation::interrupt);
+    /// Stops a generation before a transaction that is too large, and asks for a copy that has it.
+    async fn copy_instead(&mut self, key: Key) -> Result<()> {
+        self.commit().await?;
+        self.tables.revise(key, Revision::NeedsCopy).await?;
+        let cause = format!(
+            "a transaction has more than {TRANSACTION_MIB} MiB of changes, so a new copy is being made"
+        );
+        self.tables.revise(key, Revision::Incompatible(cause)).await
     }
 
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.

@@ -45,6 +45,8 @@ pub(super) struct Status {
 pub(super) enum Progress {
     /// The rows that have been copied, and the database's estimate of all.
     Copying(u64, Option<u64>),
+    /// Its subscription or its copy is requested again, after this transient error.
+    Waiting(String),
     Consistent,
     Stopped(String),
 }
@@ -100,6 +102,9 @@ impl Status {
             Some(Progress::Stopped(cause)) => Some(SourceFault::Stopped(cause.clone())),
             Some(Progress::Copying(rows, all)) => {
                 self.fault.clone().or(Some(SourceFault::Copying(*rows, *all)))
+            }
+            Some(Progress::Waiting(cause)) => {
+                self.fault.clone().or_else(|| Some(SourceFault::Waiting(cause.clone())))
             }
             Some(Progress::Consistent) | None => self.fault.clone(),
         }

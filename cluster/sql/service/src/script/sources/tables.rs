@@ -15,7 +15,7 @@ use rainstorm_planner::catalog::{
     Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition,
 };
 use rainstorm_timeline::Timeline;
-use tokio::task::JoinSet;
+use tokio::task::{Id, JoinSet};
 
 use super::generation::{Copied, Generation};
 use super::mirror::delete;
@@ -49,9 +49,16 @@ pub(super) struct Tables {
     refused: BTreeMap<Key, String>,
     /// The generations that wait after a transient error, until this time.
     pub(super) paused: BTreeMap<Key, Instant>,
-    /// At most one task, which changes the subscriptions in order, and what it has returned.
+    /// The last transient error of each generation that has not succeeded since.
+    delayed: BTreeMap<Key, String>,
+    /// At most one task, which subscribes to the `requested` tables, and what it has returned.
     subscribing: JoinSet<Vec<(Key, Result<Subscription>)>>,
+    requested: BTreeSet<RemoteName>,
     subscribed: Vec<(Key, Result<Subscription>)>,
+    /// At most one task, which returns those of the `leaving` tables that it has unsubscribed. It does
+    /// not wait for `subscribing`, because a published table may block the database's writers.
+    unsubscribing: JoinSet<Vec<RemoteName>>,
+    leaving: Vec<RemoteName>,
     /// The tables of the database that may have a subscription there.
     published: BTreeSet<RemoteName>,
     /// Since when each replaced generation has been kept for its readers.
@@ -70,6 +77,12 @@ fn wanted_in(catalog: &Catalog, source: &str) -> BTreeMap<u64, Wanted> {
     catalog.tables_of_source(source).filter_map(wanted).collect()
 }
 
+/// Returns the generations that the timeline has of the tables of a source.
+fn stored_generations(timeline: &Timeline, source: &str) -> Vec<GenerationId> {
+    let stored = timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
+    stored.filter(|id| id.source == source && id.table > 0).collect()
+}
+
 impl Tables {
     /// Reads the generations that the timeline has of the tables in a catalog.
     pub(super) fn load(
@@ -78,14 +91,16 @@ impl Tables {
         upstream: &Arc<dyn Upstream>,
         (source, catalog): (&str, &Catalog),
     ) -> Result<Self> {
-        let mut generations = BTreeMap::new();
-        for (table, Wanted { table: definition, served, mirror }) in wanted_in(catalog, source) {
-            for number in [served, mirror.newest] {
-                let id = GenerationId { source: source.to_owned(), table, number };
-                generations.extend(
-                    Generation::stored(&definition.name, id, timeline)?
-                        .map(|it| ((table, number), it)),
-                );
+        let (mut generations, mut published) = (BTreeMap::new(), BTreeSet::new());
+        let wanted = wanted_in(catalog, source);
+        for id in stored_generations(timeline, source) {
+            let (key, table) = ((id.table, id.number), wanted.get(&id.table));
+            let name = table.map_or("", |it| &it.table.name);
+            let Some(generation) = Generation::stored(name, id, timeline)? else { continue };
+            // An earlier leader may have ended before it unsubscribed a removed table.
+            published.insert(generation.subscription().name.clone());
+            if table.is_some_and(|it| [it.served, it.mirror.newest].contains(&key.1)) {
+                generations.insert(key, generation);
             }
         }
         Ok(Self {
@@ -94,11 +109,15 @@ impl Tables {
             upstream: Arc::clone(upstream),
             source: source.to_owned(),
             definition: None,
-            published: generations.values().map(|it| it.subscription().name.clone()).collect(),
+            published,
             generations,
             refused: BTreeMap::new(),
             paused: BTreeMap::new(),
+            delayed: BTreeMap::new(),
             subscribing: JoinSet::new(),
+            requested: BTreeSet::new(),
+            unsubscribing: JoinSet::new(),
+            leaving: Vec::new(),
             subscribed: Vec::new(),
             replaced: BTreeMap::new(),
         })
@@ -124,7 +143,11 @@ impl Tables {
     pub(super) fn progress(&self) -> BTreeMap<Key, Progress> {
         let refused =
             self.refused.iter().map(|(key, cause)| (*key, Progress::Stopped(cause.clone())));
-        self.generations.iter().map(|(key, it)| (*key, it.progress())).chain(refused).collect()
+        let delayed = (self.delayed.iter())
+            .filter(|(key, _)| !self.generations.get(key).is_some_and(Generation::is_stopped))
+            .map(|(key, cause)| (*key, Progress::Waiting(cause.clone())));
+        let own = self.generations.iter().map(|(key, it)| (*key, it.progress()));
+        own.chain(delayed).chain(refused).collect()
     }
 
     /// Returns whether something becomes due as time passes.
@@ -136,23 +159,38 @@ impl Tables {
         self.generations.values_mut().for_each(|generation| generation.stop(cause.to_owned()));
     }
 
-    /// Waits until the database has answered the requests for subscriptions. It is cancel safe.
+    /// Waits until the database has answered requests to change subscriptions. It is cancel safe.
     pub(super) async fn subscribed(&mut self) {
-        match self.subscribing.join_next().await {
-            Some(answers) => self.subscribed.extend(answers.unwrap_or_default()),
-            None => pending().await,
+        tokio::select! {
+            Some(answers) = self.subscribing.join_next() => {
+                self.subscribed.extend(answers.unwrap_or_default());
+                self.requested.clear();
+            }
+            Some(ended) = self.unsubscribing.join_next() => {
+                let ended = ended.unwrap_or_default();
+                self.published.retain(|table| !ended.contains(table));
+                self.leaving.clear();
+            }
+            else => pending().await,
         }
     }
 
-    /// Takes the answer to a request of a copy.
-    pub(super) fn receive(&mut self, key: Key, copied: Result<Copied>) {
-        let Some(generation) = self.generations.get_mut(&key) else { return };
+    fn delay(&mut self, key: Key, error: &Error) {
+        self.paused.insert(key, self.scripts.node.clock.instant() + RETRY_PAUSE);
+        self.delayed.insert(key, error.to_string());
+    }
+
+    /// Takes the result of a task that has read a range.
+    pub(super) fn receive(&mut self, key: Key, task: Id, copied: Result<Copied>) {
+        let Some(generation) = self.generations.get_mut(&key).filter(|it| it.awaits(task)) else {
+            return;
+        };
+        self.delayed.remove(&key);
         match copied {
             Ok(copied) => generation.receive(copied),
             Err(error) if is_transient(&error) => {
-                tracing::info!(table = generation.table.name, %error, "the copy of a table waits");
                 generation.interrupt();
-                self.paused.insert(key, self.scripts.node.clock.instant() + RETRY_PAUSE);
+                self.delay(key, &error);
             }
             Err(error) => generation.stop(error.to_string()),
         }
@@ -201,16 +239,16 @@ impl Tables {
         };
         for (key, subscription) in std::mem::take(&mut self.subscribed) {
             let Some(Wanted { table, .. }) = wanted.get(&key.0) else { continue };
+            self.delayed.remove(&key);
             match subscription.and_then(|it| Generation::new(&table.name, self.id(key), it)) {
                 Ok(generation) => drop(self.generations.insert(key, generation)),
-                Err(error) if is_transient(&error) => {
-                    self.paused.insert(key, now + RETRY_PAUSE);
-                }
+                Err(error) if is_transient(&error) => self.delay(key, &error),
                 Err(error) => drop(self.refused.insert(key, error.to_string())),
             }
         }
         self.generations.retain(|key, _| is_wanted(key));
         self.refused.retain(|key, _| is_wanted(key));
+        self.delayed.retain(|key, _| is_wanted(key));
         self.paused.retain(|_, until| *until > now);
         let mut has_changed = false;
         for (key, generation) in &mut self.generations {
@@ -219,7 +257,8 @@ impl Tables {
         for Wanted { table, .. } in wanted.values() {
             hand_over(&self.timeline, table).await?;
         }
-        if self.definition.is_some() {
+        // The stored generations tell the next leader what is left to unsubscribe.
+        if self.unsubscribe(&wanted) && self.definition.is_some() {
             self.delete_unwanted(&is_wanted, now).await?;
         }
         self.subscribe(&wanted, catalog).await.map(|()| has_changed)
@@ -231,10 +270,7 @@ impl Tables {
         is_wanted: &(impl Fn(&Key) -> bool + Sync),
         now: Instant,
     ) -> Result<()> {
-        let stored =
-            self.timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
-        let stored: Vec<_> = stored.filter(|id| id.source == self.source && id.table > 0).collect();
-        for id in stored {
+        for id in stored_generations(&self.timeline, &self.source) {
             let (key, url) = ((id.table, id.number), id.url());
             let is_read = self.timeline.is_replaced(&url)
                 && (now < *self.replaced.entry(key).or_insert(now) + GRACE_PERIOD
@@ -247,26 +283,61 @@ impl Tables {
         Ok(())
     }
 
-    /// Ends the subscriptions that nothing needs, and requests the missing ones, unless that is under way.
+    /// Returns whether a generation of the catalog has yet to get its subscription.
+    fn is_missing(&self, key: Key) -> bool {
+        !self.generations.contains_key(&key) && !self.refused.contains_key(&key)
+    }
+
+    /// Ends the subscriptions that nothing needs, unless that is under way. Returns whether there are none.
+    fn unsubscribe(&mut self, wanted: &BTreeMap<u64, Wanted>) -> bool {
+        let followed = self.followed_keys().map(|key| &self.generations[&key].subscription().name);
+        let missing =
+            wanted.iter().filter(|(table, it)| self.is_missing((**table, it.mirror.newest)));
+        let needed: BTreeSet<_> =
+            followed.chain(missing.map(|(_, it)| &it.mirror.remote)).collect();
+        let mut needless: Vec<_> =
+            self.published.iter().filter(|table| !needed.contains(table)).cloned().collect();
+        let is_done = needless.is_empty();
+        needless.retain(|table| !self.requested.contains(table));
+        if needless.is_empty() || !self.unsubscribing.is_empty() {
+            return is_done;
+        }
+        self.leaving.clone_from(&needless);
+        let (upstream, clock) = (Arc::clone(&self.upstream), Arc::clone(&self.scripts.node.clock));
+        self.unsubscribing.spawn(async move {
+            let mut ended = Vec::new();
+            for table in needless {
+                match upstream.unsubscribe(&table).await {
+                    Err(error) if is_transient(&error) => {
+                        clock.sleep(RETRY_PAUSE).await;
+                        continue;
+                    }
+                    Err(error) => {
+                        tracing::warn!(%table, %error, "a table stays published in its database");
+                    }
+                    Ok(()) => {}
+                }
+                ended.push(table);
+            }
+            ended
+        });
+        false
+    }
+
+    /// Requests the missing subscriptions, unless that is under way.
     async fn subscribe(&mut self, wanted: &BTreeMap<u64, Wanted>, catalog: &Catalog) -> Result<()> {
         if !self.subscribing.is_empty() {
             return Ok(());
         }
-        let newest = wanted.iter().map(|(table, it)| ((*table, it.mirror.newest), it));
-        let missing: Vec<_> = newest
-            .filter(|(key, _)| {
-                !self.generations.contains_key(key) && !self.refused.contains_key(key)
-            })
-            .collect();
-        let followed =
-            self.followed_keys().map(|key| self.generations[&key].subscription().name.clone());
-        let needed: BTreeSet<_> =
-            followed.chain(missing.iter().map(|(_, it)| it.mirror.remote.clone())).collect();
-        let needless: Vec<_> = self.published.difference(&needed).cloned().collect();
         let mut requests = Vec::new();
-        for (key, Wanted { table, mirror, .. }) in
-            missing.into_iter().filter(|(key, _)| !self.paused.contains_key(key))
-        {
+        for (number, Wanted { table, mirror, .. }) in wanted {
+            let key = (*number, mirror.newest);
+            if !self.is_missing(key)
+                || self.paused.contains_key(&key)
+                || self.leaving.contains(&mirror.remote)
+            {
+                continue;
+            }
             let (catalog, table) = (catalog.clone(), Arc::clone(table));
             let kept = self
                 .scripts
@@ -275,17 +346,13 @@ impl Tables {
                 .await?;
             requests.push((key, mirror.remote.clone(), kept));
         }
-        self.published = needed;
-        if requests.is_empty() && needless.is_empty() {
+        if requests.is_empty() {
             return Ok(());
         }
+        self.requested = requests.iter().map(|(_, table, _)| table.clone()).collect();
+        self.published.extend(self.requested.iter().cloned());
         let upstream = Arc::clone(&self.upstream);
         self.subscribing.spawn(async move {
-            for table in needless {
-                if let Err(error) = upstream.unsubscribe(&table).await {
-                    tracing::warn!(%table, %error, "a table stays published in its database");
-                }
-            }
             let mut answers = Vec::new();
             for (key, table, kept) in requests {
                 answers.push((key, upstream.subscribe(&table, &kept).await));
