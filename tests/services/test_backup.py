@@ -127,6 +127,41 @@ def test_a_copy_leaves_the_replication_slot_alone_unless_it_is_asked(rainstorm, 
     assert restored.sql("SELECT * FROM total") == [{"s": 3}]
 
 
+def test_a_copy_leaves_the_slot_of_a_source_alone_until_it_is_resumed(
+    rainstorm, restored, postgres
+):
+    postgres.sql("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1)")
+    rainstorm.start_cluster()
+    rainstorm.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
+    rainstorm.close()
+    del rainstorm.environment["RAINSTORM_MASTER"]
+    saved = str(rainstorm.directory / "saved")
+    rainstorm.run("backup", saved, "--data", "m1")
+    postgres.sql("INSERT INTO items VALUES (2)")
+
+    def state():
+        return [it["state"] for it in restored.sql("SHOW SOURCES")]
+
+    def restore():
+        notes = restored.attempt("restore", saved, "--data", "m1").stderr
+        assert "source shop is stopped: it uses a replication slot" in notes
+        restored.start_cluster()
+        wait_until("the source is stopped", lambda: state() == ["failed"])
+        assert restored.sql("SELECT * FROM shop.items") == [{"id": 1}]
+
+    restore()
+    restored.sql("DROP SOURCE shop")
+    assert postgres.sql("SELECT active FROM pg_replication_slots") == [(False,)]
+    assert postgres.sql("SELECT tablename FROM pg_publication_tables") == [("items",)]
+    restored.close()
+    shutil.rmtree(restored.directory / "m1")
+    shutil.rmtree(restored.directory / "w1")
+
+    restore()
+    restored.sql("ALTER SOURCE shop SET ('hostname' = '127.0.0.1')")
+    wait_until("the source is current", lambda: len(restored.sql("SELECT * FROM shop.items")) == 2)
+
+
 def test_a_copy_does_not_repeat_messages_that_were_published_after_the_backup(
     rainstorm, restored, broker
 ):

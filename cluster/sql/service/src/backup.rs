@@ -10,7 +10,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use rainstorm_base::time::{ClockRef, SystemClock};
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::connector::{self, ConnectorContext, LeaseStore};
+use rainstorm_engine::connector::{self, Connector, ConnectorContext, LeaseStore};
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
 use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_engine::storage::Storage;
@@ -18,7 +18,7 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::record::{DesiredState, JobRecord, JobRecords};
 use rainstorm_jobs::{JobState, location};
 use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::{Catalog, Relation};
+use rainstorm_planner::catalog::{Catalog, Relation, SharedSource};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::TimelineUse;
@@ -34,6 +34,8 @@ use crate::session::catalog::SharedCatalog;
 
 type Options = BTreeMap<String, String>;
 
+const USES_SLOT: &str = "uses a replication slot";
+
 /// How a cluster depends on systems outside SDFS.
 #[derive(Debug)]
 pub struct Outside {
@@ -48,6 +50,8 @@ pub struct Outside {
     /// The running jobs and views that change other systems, by name, with what they do.
     jobs: BTreeMap<String, String>,
     views: BTreeMap<String, String>,
+    /// The ids of the shared sources that use a replication slot, by name.
+    sources: BTreeMap<String, String>,
     /// The locations of checkpoints on S3, by job.
     checkpoints: BTreeMap<String, String>,
     leases: Vec<String>,
@@ -73,6 +77,7 @@ impl Outside {
             errors: Vec::new(),
             jobs: BTreeMap::new(),
             views: BTreeMap::new(),
+            sources: BTreeMap::new(),
             checkpoints: BTreeMap::new(),
         };
         // A leader starts nothing that it cannot read, so such errors do not prevent a restore.
@@ -121,6 +126,8 @@ impl Outside {
             notes.extend(jobs.map(|(name, does)| format!("job {name} resumes, and {does}")));
             let views = self.views.iter();
             notes.extend(views.map(|(name, does)| format!("view {name} resumes, and {does}")));
+            let sources = self.sources.keys();
+            notes.extend(sources.map(|name| format!("source {name} resumes, and {USES_SLOT}")));
             return Ok(notes);
         }
         for (name, does) in jobs {
@@ -134,6 +141,13 @@ impl Outside {
             self.suspend_view(name).await?;
             notes.push(format!(
                 "view {name} is suspended: it {does}. Resume it with ALTER MATERIALIZED VIEW … RESUME"
+            ));
+        }
+        for (name, id) in &self.sources {
+            self.change_catalog(|catalog| catalog.detach_source(id)).await?;
+            notes.push(format!(
+                "source {name} is stopped: it {USES_SLOT}. Resume it with ALTER SOURCE … SET and \
+                 any of its options, such as 'hostname'"
             ));
         }
         LeaseStore::open(&self.context)?.forget_all().await?;
@@ -159,13 +173,21 @@ impl Outside {
     }
 
     async fn suspend_view(&self, name: &str) -> Result<()> {
+        let suspend = |catalog: &mut Catalog| {
+            let before = catalog.clone();
+            let named = before.materialized_views().filter(|(view, _)| view.name == name);
+            for (view, mut record) in named {
+                record.is_suspended = true;
+                catalog.put_relation(Relation::Table(Arc::new(view.with_materialization(&record))));
+            }
+        };
+        self.change_catalog(suspend).await
+    }
+
+    async fn change_catalog(&self, change: impl FnOnce(&mut Catalog)) -> Result<()> {
         let base = self.catalog.snapshot().await?;
         let mut catalog = base.catalog.clone();
-        let named = base.catalog.materialized_views().filter(|(view, _)| view.name == name);
-        for (view, mut record) in named {
-            record.is_suspended = true;
-            catalog.put_relation(Relation::Table(Arc::new(view.with_materialization(&record))));
-        }
+        change(&mut catalog);
         if self.catalog.commit(&base, &catalog).await? {
             return Ok(());
         }
@@ -178,6 +200,12 @@ impl Outside {
         for relation in catalog.relations() {
             if let Relation::Table(table) = relation {
                 self.note_table(&table.name, &table.connector, &table.options);
+                let has_slot = |source: &SharedSource| {
+                    !connector::named(&source.connector).is_some_and(Connector::reads_without_slot)
+                };
+                if let Some(source) = table.shared_source().filter(has_slot) {
+                    self.sources.insert(catalog.name_of_source(table).to_owned(), source.id);
+                }
             }
         }
         for (view, record) in catalog.materialized_views().filter(|(_, it)| !it.is_suspended) {
@@ -257,8 +285,7 @@ impl Outside {
                             let log = connector::named(&source.connector)
                                 .filter(|connector| !connector.reads_without_slot())
                                 .and_then(|connector| connector.shared_log(&source.options));
-                            effects
-                                .extend(log.map(|log| format!("uses a replication slot of {log}")));
+                            effects.extend(log.map(|log| format!("{USES_SLOT} of {log}")));
                         }
                         effects.extend(stage.sink.as_ref().and_then(|sink| self.note_sink(sink)));
                     }
