@@ -35,7 +35,9 @@ class WarningLog:
 
     def append(self, notice: str) -> None:
         severity, _, message = notice.partition(":")
-        (logger.warning if severity == "WARNING" else logger.debug)(message.strip())
+        # dbt sends COMMIT before each hook that runs outside a transaction.
+        is_shown = severity == "WARNING" and "no transaction in progress" not in message
+        (logger.warning if is_shown else logger.debug)(message.strip())
 
 
 class RainstormConnectionManager(PostgresConnectionManager):

@@ -106,23 +106,29 @@ class RainstormAdapter(PostgresAdapter):
 
     @available
     def publish(self, staged: RainstormRelation, target: RainstormRelation) -> None:
-        catalog, kind = self._catalog, kind_of(target)
-        new, name, entries = name_of(staged), name_of(target), self._catalog.entries()
-        old = entries.get(name)
+        """Puts a staged relation in the place of the target, or else drops it."""
         try:
-            if old and publish.update_in_place(catalog, entries[new], old):
-                return
-            if kind is Kind.TABLE:
-                catalog.allow_removals(new)
-            if old and old.kind is not Kind.SINK:
-                self._swap(new, target)
-                return
-            if old:
-                catalog.drop(Kind.SINK, name)
-            catalog.run(publish.rename_sql(kind, new, name))
-        finally:
-            if new in catalog.entries():
-                catalog.drop(kind, new)
+            self._publish(name_of(staged), target)
+        except Exception:
+            if name_of(staged) in self._catalog.entries():
+                self._catalog.drop(kind_of(staged), name_of(staged))
+            raise
+
+    def _publish(self, staged: Name, target: RainstormRelation) -> None:
+        catalog, kind, name = self._catalog, kind_of(target), name_of(target)
+        entries = catalog.entries()
+        old = entries.get(name)
+        if old and publish.update_in_place(catalog, entries[staged], old):
+            catalog.drop(kind, staged)
+            return
+        if kind is Kind.TABLE:
+            catalog.allow_removals(staged)
+        if old and old.kind is not Kind.SINK:
+            self._swap(staged, target)
+            return
+        if old:
+            catalog.drop(Kind.SINK, name)
+        catalog.run(publish.rename_sql(kind, staged, name))
 
     def _swap(self, staged: Name, target: RainstormRelation) -> None:
         with SWAPPING:

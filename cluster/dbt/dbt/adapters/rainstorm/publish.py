@@ -118,11 +118,12 @@ class Swap:
     def exchange(self, old: Entry, kind: Kind, create: str, undo: ExitStack) -> None:
         """Renames a relation to its backup, and creates its successor with the same grants."""
         backup, grants = old.name.with_suffix(BACKUP), self.catalog.grants(old.name)
+        self.catalog.run(rename_sql(old.kind, old.name, backup))
+        undo.callback(self.catalog.run, rename_sql(old.kind, backup, old.name))
         try:
-            self.catalog.run(f"{rename_sql(old.kind, old.name, backup)};\n{create}")
+            self.catalog.run(create)
         except DbtDatabaseError as error:
             raise self.refusal(old, error) from error
-        undo.callback(self.catalog.run, rename_sql(old.kind, backup, old.name))
         undo.callback(self.catalog.drop, kind, old.name)
         for grantee, privilege in grants:
             receiver = "public" if grantee == "public" else quoted(grantee)

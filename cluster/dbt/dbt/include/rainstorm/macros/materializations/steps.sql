@@ -41,7 +41,7 @@
   {{ return(rainstorm_finish(target_relation)) }}
 {% endmacro %}
 
-{# Runs the statements of a model as one script, which the server plans before it runs any. #}
+{# Runs the statements of a model. If there are none, dbt reports it as unchanged. #}
 {% macro rainstorm_run_statements(statements) %}
   {% if statements %}
     {% call statement('main') %}{{ statements | join(';\n') }}{% endcall %}
