@@ -1,0 +1,1 @@
+select product from {{ ref('revenue') }} order by revenue desc limit 1
