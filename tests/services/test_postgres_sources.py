@@ -132,6 +132,7 @@ def test_one_slot_mirrors_the_tables_that_can_be_published(postgres, mirror):
         "TRUNCATE shop.visits",
         "ALTER TABLE shop.orders ADD extra INT",
         "DROP TABLE shop.customers",
+        "DROP SCHEMA shop CASCADE",
     ):
         assert "source" in mirror.error(write), write
 
@@ -363,10 +364,23 @@ def test_a_table_that_blocks_writes_is_unpublished_once_its_lock_is_free(postgre
     wait_until("customers is not published", lambda: mirror.published() == {"orders"})
 
 
+def test_a_number_that_would_be_rounded_stops_its_table(postgres, mirror):
+    postgres.sql("""CREATE TABLE rates (id int PRIMARY KEY, rate numeric);
+        INSERT INTO rates VALUES (1, 1 / 3.0)""")
+    error = mirror.error(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
+    assert "column 'rate' of public.rates has the value '0.33333333333333333333'" in error
+    postgres.sql("UPDATE rates SET rate = 0.25")
+    mirror.sql("ALTER SOURCE shop REFRESH TABLE rates")
+    mirror.await_rows("SELECT CAST(rate AS DOUBLE) FROM shop.rates", "SELECT 0.25::float8")
+    postgres.sql("UPDATE rates SET rate = 1e-19")
+    assert "does not fit DECIMAL(38, 18)" in mirror.await_state("rates", "stopped")
+    mirror.await_state("orders", "running")
+
+
 def test_a_table_is_copied_again_instead_of_holding_a_huge_transaction(postgres, mirror):
     mirror.create()
     mirror.sql(f"CREATE MATERIALIZED VIEW names {FAST} AS SELECT name FROM shop.customers")
-    postgres.sql("""ALTER TABLE customers ALTER note SET STORAGE EXTENDED""")
+    postgres.sql("ALTER TABLE customers ALTER note SET STORAGE EXTENDED")
     postgres.sql("""UPDATE orders SET amount = 0; UPDATE customers SET name = 'x' WHERE id = 1;
         INSERT INTO customers SELECT n, '', repeat('x', 1000000) FROM generate_series(101, 250) n;
         DELETE FROM customers WHERE id > 100""")

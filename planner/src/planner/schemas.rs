@@ -137,6 +137,11 @@ impl ScriptPlanner<'_> {
         span: Span,
     ) -> Result<String, SqlErrors> {
         let schema = self.own_schema(name)?;
+        if self.session.catalog.source_named(&schema).is_some() {
+            let message = format!("cannot drop schema '{schema}': it belongs to a source");
+            let error = SqlError::at(SqlErrorCode::HasDependents, name.span, message);
+            return Err(error.with_help("use DROP SOURCE").into());
+        }
         self.flush()?;
         self.check_reached(span)?;
         for relation in self.session.catalog.relations_in(&schema) {

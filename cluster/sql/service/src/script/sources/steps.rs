@@ -93,7 +93,11 @@ fn pending(catalog: &Catalog, id: &str, awaited: &[Key], status: &Status) -> Res
         }
         match status.fault_of((served.table, mirror.newest)) {
             Some(SourceFault::Stopped(cause)) => {
-                return Err(Error::Invalid(format!("cannot copy table '{}': {cause}", table.name)));
+                return Err(Error::Invalid(format!(
+                    "cannot copy table '{}': {cause}; source '{name}' keeps it as stopped, and its \
+                     other tables continue",
+                    table.name
+                )));
             }
             fault => {
                 let reason = fault.map(|fault| format!("table '{}' {fault}", table.name));
