@@ -128,12 +128,15 @@ class Bank:
         wait_until("the views continue", lambda: has_ended.is_set() or self.moves > moves + 5)
         assert not has_ended.is_set(), "a client has failed"
 
+    def await_table(self, session: Session, table: str) -> None:
+        expected = Counter(self.upstream.sql(f"SELECT * FROM {table}"))
+        query = f"SELECT * FROM shop.{table}"
+        wait_until(f"{table} agrees", lambda: Counter(session.insist(query)) == expected)
+
     def await_agreement(self) -> None:
         with closing(Session(self.database)) as session:
             for table in TABLES:
-                expected = Counter(self.upstream.sql(f"SELECT * FROM {table}"))
-                query = f"SELECT * FROM shop.{table}"
-                wait_until(query, lambda q=query, e=expected: Counter(session.insist(q)) == e)
+                self.await_table(session, table)
             session.insist("FLUSH")
             for view, query in VIEWS.items():
                 expected = Counter(self.upstream.sql(self.inlined(query)))
