@@ -1,20 +1,24 @@
 """The connector `mysql-cdc`, as a single table and as a shared source."""
 
+import os
 import subprocess
 from contextlib import closing, suppress
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import psycopg
+import pymysql
 import pytest
 from database import Database
 from host import wait_until
 from mysql import PASSWORD, USER, VERSION, mysql_server, stopped_mysql
 from program import Rainstorm
+from transfers import Upstream, run_transfers
 
 FAST = "SET 'execution.checkpointing.interval' = '100 ms'"
 # How many seconds a test waits for rows or a state.
 PATIENCE = 90
+SHUTDOWN, DEADLOCK, INTERRUPTED = 1053, 1213, 1317
 ITEMS = """CREATE TABLE items (id int PRIMARY KEY, n int, note varchar(9));
     INSERT INTO items VALUES (1, 10, 'a'), (2, 20, 'b'), (3, NULL, '')"""
 DOCUMENT = '{"b": [1, 2.0, -70000, 1e20, true, null], "aa": "é\\n"}'
@@ -365,3 +369,28 @@ def test_a_restored_cluster_continues_to_read(client, mysql, rainstorm, tmp_path
         assert result.returncode == 0 and "slot" not in result.stderr, result.stderr
         with closing((copy := Client(restored, mysql)).connection):
             change_and_wait(copy, mysql)
+
+
+@pytest.mark.long
+def test_ten_views_agree_under_faults_and_schema_changes(rainstorm, mysql, monkeypatch):
+    """MYSQL_FAULTS overrides FAULTS."""
+    if count := os.environ.get("MYSQL_FAULTS"):
+        monkeypatch.setattr("transfers.FAULTS", int(count))
+
+    def sql(text):
+        try:
+            return mysql.sql(text if text.startswith("SELECT") else f"BEGIN; {text}; COMMIT")
+        except pymysql.OperationalError as error:
+            # PyMySQL has this class for most mistakes too. From 2000 on, the connection has failed.
+            assert error.args[0] in (SHUTDOWN, DEADLOCK, INTERRUPTED) or error.args[0] >= 2000
+            raise
+
+    faults = [
+        ("crash MySQL", lambda: (mysql.crash(), mysql.start())),
+        ("cut the connections", mysql.cut_connections),
+        ("restart MySQL", lambda: (mysql.stop(), mysql.start())),
+        ("cut the connections", mysql.cut_connections),
+    ]
+    errors = (pymysql.OperationalError, pymysql.InterfaceError)
+    upstream = Upstream(sql, mysql.source(), errors, faults, unprovable="int NOT NULL DEFAULT 3")
+    run_transfers(upstream, rainstorm)
