@@ -13,6 +13,23 @@
 {%- endmacro %}
 
 
+{#
+  CREATE TABLE AS is always a job, and a job cannot decode some queries of tables outside the schema
+  `public`. The leader runs an INSERT that reads only stored relations. With a contract, dbt-postgres
+  already uses INSERT.
+#}
+{% macro rainstorm__create_table_as(temporary, relation, sql) %}
+  {% if config.get('contract').enforced and not temporary %}
+    {{ postgres__create_table_as(temporary, relation, sql) }}
+  {% else %}
+    {{ postgres__create_table_as(temporary, relation, get_empty_subquery_sql(sql)) }}
+    insert into {{ relation }} select * from (
+      {{ sql }}
+    ) as model_query;
+  {% endif %}
+{% endmacro %}
+
+
 {# ALTER TABLE makes one change at a time. #}
 {% macro rainstorm__alter_relation_add_remove_columns(relation, add_columns, remove_columns) %}
   {% for column in add_columns or [] %}
