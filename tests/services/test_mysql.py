@@ -342,8 +342,10 @@ def test_a_source_continues_on_a_replica_once_that_has_its_transactions(client, 
     client.sql(f"CREATE SOURCE shop {mysql.source()} FOR ALL TABLES")
     empty = shared.get("mysql", stopped_mysql).data
     with mysql_server("--server-id=2", "--log-replica-updates=OFF", stored=empty) as replica:
-        move = f"ALTER SOURCE shop SET ('port' = '{replica.port}')"
-        assert "the server lacks the transactions" in client.error(move)
+        # The source keeps the option, also if the statement reports that it fails with it.
+        with suppress(psycopg.Error):
+            client.sql(f"ALTER SOURCE shop SET ('port' = '{replica.port}')")
+        client.wait_for_state("items", "failed", "the server lacks the transactions")
         replica.sql(f"""CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1',
             SOURCE_USER = 'root', SOURCE_PORT = {mysql.port}, SOURCE_AUTO_POSITION = 1""")
         assert "--log-replica-updates=ON" in client.error(
