@@ -18,8 +18,8 @@ ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
 MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
-MEASURES += ["views", "timeline", "many-views", "catalog", "kafka-view", "replace", "tpch"]
-MEASURES += ["tables", "s3", "masters", "sdfs"]
+MEASURES += ["views", "timeline", "many-views", "catalog", "kafka-view", "replace", "source"]
+MEASURES += ["tpch", "tables", "s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
 WORKER_COUNTS = ["2", "4", "8", "16"]
 TPCH_QUERIES = [f"q{number}" for number in range(1, 23)]
@@ -174,7 +174,7 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     limit = "for spill; default: %(default)s"
     add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
     for flag, value, text in [
-        ("--seconds", 10, "for views, timeline and many-views: the length of each run"),
+        ("--seconds", 10, "for views, timeline, many-views and source: each run's length"),
         ("--updates", 50_000, "for views: updates per second"),
         ("--rows-per-tick", 200, "for tables: lower it for a debug build"),
     ]:
