@@ -5,6 +5,7 @@ from host import wait_until
 from postgres import postgres_server
 
 MATERIALIZED = "{{ config(materialized='materialized_view') }}\n"
+TABLE = "{{ config(materialized='table') }}\n"
 
 
 class TestExternalTable:
@@ -40,6 +41,9 @@ class TestExternalTable:
 
         bench.edit("models/events.sql", "id int", "id text")
         assert "counted' depends on it" in bench.error("run --select events")
+
+        bench.write("models/copied.sql", TABLE + "select * from {{ ref('clicks') }}")
+        assert "bounded" in bench.error("run --select copied")
 
         assert (bench.jobs(), bench.relations()) == (jobs, relations)
         (files / "2.json").write_text('{"id": 2}\n')

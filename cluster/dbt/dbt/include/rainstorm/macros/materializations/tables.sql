@@ -4,6 +4,7 @@
 
 {% macro rainstorm_build_table(relation) %}
   {% call statement('main') %}{{ get_create_table_as_sql(false, relation, sql) }}{% endcall %}
+  {% do run_query("reset 'execution.runtime-mode'") %}
 {% endmacro %}
 
 
