@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 
 from host import wait_until
@@ -51,7 +52,7 @@ INSERT INTO copied SELECT * FROM items;
     postgres.sql("ALTER TABLE copied DROP CONSTRAINT small")
 
 
-def main(binary: Path, archive: Path) -> None:
+def main(binary: Path, archive: Path, stop: Callable[[Postgres, Rainstorm], None]) -> None:
     # A submitted job stores the directory of its script, so that directory must be neutral.
     with (
         tempfile.TemporaryDirectory(prefix="compat-", dir="/tmp") as name,
@@ -59,15 +60,16 @@ def main(binary: Path, archive: Path) -> None:
     ):
         rainstorm = Rainstorm(binary, Path(name))
         try:
-            stop_job(postgres, rainstorm)
+            stop(postgres, rainstorm)
         finally:
             rainstorm.close()
         postgres.stop("fast")
         unneeded = shutil.ignore_patterns("log", "postmaster.opts")
         shutil.copytree(postgres.data, Path(name, "postgres"), ignore=unneeded)
         tar = ["tar", "-cJf", str(archive), "--owner=0", "--group=0", "-C", name]
-        subprocess.run([*tar, "postgres", "m1", "w1", "copy.sql"], check=True)
+        scripts = [path.name for path in Path(name).glob("*.sql")]
+        subprocess.run([*tar, "postgres", "m1", "w1", *scripts], check=True)
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]))
+    main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]), stop_job)

@@ -1,6 +1,5 @@
 """The connector `mysql-cdc`, as a single table and as a shared source."""
 
-import os
 import subprocess
 from contextlib import closing, suppress
 from datetime import UTC, date, datetime, time
@@ -374,11 +373,7 @@ def test_a_restored_cluster_continues_to_read(client, mysql, rainstorm, tmp_path
 
 
 @pytest.mark.long
-def test_ten_views_agree_under_faults_and_schema_changes(rainstorm, mysql, monkeypatch):
-    """MYSQL_FAULTS overrides FAULTS."""
-    if count := os.environ.get("MYSQL_FAULTS"):
-        monkeypatch.setattr("transfers.FAULTS", int(count))
-
+def test_ten_views_agree_under_faults_and_schema_changes(rainstorm, mysql):
     def sql(text):
         try:
             return mysql.sql(text if text.startswith("SELECT") else f"BEGIN; {text}; COMMIT")

@@ -4,13 +4,17 @@ REPLACEMENTS sets the least number of replacements, TIMELINE_FAULTS the number o
 repeats the queries.
 """
 
+import json
 import os
+import random
 from collections import Counter
 from contextlib import closing
 from functools import partial
+from itertools import islice
 
 import psycopg
 import pytest
+from api import Api, result
 from database import Database, Faults, Session, is_fault, running, subscribe
 from host import wait_until
 from test_timeline_graphs import SEED, TABLES, Graph, inject
@@ -180,3 +184,90 @@ def test_a_replaced_view_and_its_dependents_equal_their_queries(rainstorm):
             )
     print(pipeline.outcomes)
     assert pipeline.outcomes["refused"] < pipeline.outcomes.total() / 3
+
+
+WINDOWS = [
+    "TUMBLE(TABLE e, DESCRIPTOR(ts), INTERVAL '4' SECOND)",
+    "HOP(TABLE e, DESCRIPTOR(ts), INTERVAL '2' SECOND, INTERVAL '6' SECOND)",
+    "CUMULATE(TABLE e, DESCRIPTOR(ts), INTERVAL '2' SECOND, INTERVAL '6' SECOND)",
+    "SESSION(TABLE e PARTITION BY k, DESCRIPTOR(ts), INTERVAL '2' SECOND)",
+]
+OF_GROUPS = ["SUM(v)", "MAX(v)", "COUNT(*)", "COUNT(DISTINCT v)", "AVG(v)", "MAX(ts)", "k"]
+OF_PAIRS = ["x.id", "y.id", "x.v", "y.v", "x.k", "x.ts", "y.ts"]
+OVER = "OVER (PARTITION BY k ORDER BY ts ROWS 2 PRECEDING)"
+FIRST_ROWS = (
+    "FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY {}) AS place FROM {}) WHERE place <= {}"
+)
+TUMBLED = f"TABLE({WINDOWS[0]})"
+# Queries of a log without their SELECT lists, each with the values that it can select.
+OF_LOGS = [
+    *(
+        (
+            f"FROM TABLE({it}) GROUP BY window_start, window_end, k",
+            [*OF_GROUPS, "window_start", "window_end"],
+        )
+        for it in WINDOWS
+    ),
+    ("FROM e GROUP BY k", OF_GROUPS),
+    ("FROM e", ["id", "v", f"SUM(v) {OVER}", f"MAX(v) {OVER}"]),
+    ("FROM e x JOIN e y ON x.k = y.k AND x.v = y.v", OF_PAIRS),
+    (
+        "FROM e x LEFT JOIN e y ON x.k = y.k "
+        "AND y.ts BETWEEN x.ts + INTERVAL '1' SECOND AND x.ts + INTERVAL '3' SECOND",
+        OF_PAIRS,
+    ),
+    (
+        f"""FROM (SELECT * FROM {TUMBLED}) x JOIN (SELECT * FROM {TUMBLED}) y
+        ON x.k = y.k AND x.window_start = y.window_start AND x.window_end = y.window_end""",
+        [*OF_PAIRS, "x.window_end"],
+    ),
+    (FIRST_ROWS.format("k ORDER BY ts", "e", 1), ["id", "k", "v", "ts"]),
+    (FIRST_ROWS.format("k ORDER BY v, id", "e", 2), ["id", "k", "v", "place"]),
+    (
+        FIRST_ROWS.format("window_start, window_end ORDER BY v, id", TUMBLED, 2),
+        ["id", "k", "v", "place", "window_start"],
+    ),
+]
+
+
+@pytest.mark.long
+def test_a_replaced_view_of_a_log_equals_a_new_view(rainstorm):
+    """Each new SELECT list has some of the old values, in another order."""
+    print(f"SEED={SEED}")
+    pick = random.Random(SEED)
+    rainstorm.start_cluster()
+    api, ids = Api.of(rainstorm), iter(range(1000))
+    api.sql("""CREATE TABLE e (id INT, k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'http')""")
+
+    def post():
+        rows = [
+            {
+                "id": n,
+                "k": pick.randrange(3),
+                "v": pick.randrange(9),
+                "ts": f"2020-01-01 00:{n // 60:02}:{n % 60:02}",
+            }
+            for n in islice(ids, 11)
+        ]
+        result(api.post("e", "\n".join(map(json.dumps, rows))))
+        api.sql("FLUSH")
+
+    def define(view, values, rest):
+        columns = ", ".join(f"{value} AS c{number}" for number, value in enumerate(values))
+        return f"CREATE OR REPLACE MATERIALIZED VIEW {view} AS SELECT {columns} {rest}"
+
+    post()
+    for rest, values in OF_LOGS:
+        old = pick.sample(values, len(values))
+        new = pick.sample(old, pick.randrange(2, len(old)))
+        api.sql(f"SET 'parallelism.default' = '2'; {define('v', old, rest)}")
+        post()
+        print(old, new, rest, api.sql(f"EXPLAIN {define('v', new, rest)}"))
+        api.sql(f"{define('v', new, rest)}; {define('fresh', new, rest)}")
+        post()
+        replaced, fresh = (
+            sorted(api.sql(f"FLUSH; SELECT * FROM {it}"), key=str) for it in ("v", "fresh")
+        )
+        assert replaced == fresh != []
+        api.sql("DROP MATERIALIZED VIEW v, fresh")

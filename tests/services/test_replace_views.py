@@ -69,6 +69,21 @@ def test_a_change_above_the_state_needs_no_input(rainstorm):
         wait_until(view, lambda: sorted(api.sql(f"SELECT * FROM {view}")) == rows)  # noqa: B023
 
 
+def test_an_http_table_loses_a_column_under_its_view(rainstorm):
+    api = expired(rainstorm, v=SUMS)
+    api.sql("ALTER TABLE t SET ('retention' = '1 h')")
+    post(api, (1, 10, "stored", "00:03:00"))
+    api.sql("ALTER TABLE t DROP COLUMN text")
+    result(api.post("t", '{"k": 2, "n": 20, "ts": "2020-01-01 00:04:00"}'))
+    assert api.sql("FLUSH; SELECT * FROM v ORDER BY k") == [[1, 13], [2, 25]]
+    rows = api.sql(f"SELECT k, n, MINUTE(ts) FROM t {STORED} ORDER BY k")
+    assert rows == [[1, 10, 3], [2, 20, 4]]
+    again = """DROP MATERIALIZED VIEW v;
+        CREATE OR REPLACE TABLE t (k INT, n BIGINT, ts TIMESTAMP(3)) WITH ('connector' = 'http');
+        ALTER TABLE t ADD text INT"""
+    assert "the dropped column 'text'" in api.run(again).text
+
+
 def test_keep_state_gets_a_view_past_a_bad_message(rainstorm):
     query = "SELECT k, SUM(CAST(text AS INT)) AS s FROM t GROUP BY k"
     api = expired(rainstorm, v=query)
@@ -79,6 +94,9 @@ def test_keep_state_gets_a_view_past_a_bad_message(rainstorm):
     assert "KEEP STATE" in api.run(f"ALTER MATERIALIZED VIEW v AS {tolerant}").text
     other = f"ALTER MATERIALIZED VIEW v KEEP STATE AS {tolerant.replace('SUM', 'MAX')}"
     assert "KEEP STATE is not possible" in api.run(other).text
+    api.sql("CREATE TABLE u (k INT, text STRING) WITH ('connector' = 'http')")
+    other = f"ALTER MATERIALIZED VIEW v KEEP STATE AS {tolerant.replace('FROM t', 'FROM u')}"
+    assert "has not read table 'u'" in api.run(other).text
     assert replaced(api, "v", tolerant, "KEEP STATE") == [[1, 13], [2, 3]]
     assert api.sql(state) == [["running"]]
 
@@ -106,6 +124,12 @@ def test_a_draft_of_a_topic_is_compared_at_equal_offsets(broker, rainstorm):
     broker.send(topic, lines, partition=1)
     expected = [[0, 5 * 2450], [1, 5 * 2500 + 1]]
     wait_until("the view continues", lambda: api.sql("SELECT * FROM v ORDER BY k") == expected)
+    broker.send(topic, ["not JSON", '{"k": 2, "n": 7}'], partition=1)
+    state = "SELECT state FROM rainstorm.materialized_views"
+    wait_until("the view fails", lambda: api.sql(state) == [["failed"]])
+    api.sql("ALTER TABLE t SET ('on-error' = 'skip')")
+    expected.append([2, 9])
+    wait_until("the view recovers", lambda: api.sql("SELECT * FROM v ORDER BY k") == expected)
     refusal = api.run("ALTER TABLE t SET ('topic' = 'other')").text
     assert "materialized view 'v'" in refusal
 

@@ -1,6 +1,7 @@
 """The stopped Kafka, PostgreSQL and HTTP jobs of the compatibility corpus resume.
 
-stopped_job.py, stopped_postgres_job.py, stopped_http_job.py and stopped_view.py describe them.
+stopped_job.py, stopped_postgres_job.py, stopped_source.py, stopped_http_job.py and stopped_view.py
+describe them.
 """
 
 import json
@@ -15,6 +16,7 @@ from postgres import postgres_server
 from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
 from stopped_job import create_topics, send_events, send_price, wait_for_total
 from stopped_postgres_job import SETTINGS, wait_for_copy
+from stopped_source import TOTAL, states
 from stopped_view import LOG_FILES
 
 
@@ -62,6 +64,23 @@ def test_a_stopped_postgres_job_keeps_its_rows_and_its_slot(rainstorm, entry):
         wait_for_copy(postgres)
         rainstorm.run("cancel", "copy")
         rainstorm.run("jobs", "remove", "copy")
+        assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")
+
+
+@pytest.mark.xdist_group("port 19432")
+def test_a_stopped_source_continues_from_its_position(rainstorm):
+    archive = HERE.parent / "compat" / "0.3.0-pipeline" / "source.tar.xz"
+    subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    (rainstorm.directory / "m1" / "original").unlink()
+    with postgres_server(*SETTINGS, stored=rainstorm.directory / "postgres") as postgres:
+        postgres.sql("DELETE FROM items WHERE id <= 10")
+        rainstorm.start_cluster()
+        wait_until("the view is current", lambda: rainstorm.sql(TOTAL) == [{"n": 245}])
+        assert rainstorm.sql("SELECT note FROM shop.items WHERE id = 21") == [{"note": "new"}]
+        assert states(rainstorm) == {"public.changed": True, "public.items": False}
+        rainstorm.sql("ALTER SOURCE shop REFRESH TABLE changed")
+        assert rainstorm.sql("SELECT * FROM shop.changed") == [{"id": 1, "n": "one"}]
+        rainstorm.sql("DROP SOURCE shop CASCADE")
         assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")
 
 

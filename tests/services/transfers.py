@@ -1,7 +1,7 @@
 """Transfers and schema changes in a database that a source mirrors, while everything fails.
 
-Ten views must agree with each other at every read, and with the database at the end. FAULTS sets
-the number of faults, and SEED repeats their sequence.
+Ten views must agree with each other at every read, and with the database at the end. SOURCE_FAULTS
+sets the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
@@ -19,7 +19,7 @@ from database import Database, Faults, Rows, Session, running
 from host import wait_until
 from program import Rainstorm
 
-FAULTS = int(os.environ.get("FAULTS", "50"))
+FAULTS = int(os.environ.get("SOURCE_FAULTS", "50"))
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 ACCOUNTS = 200
 TABLES = ("checking", "savings", "ledger")

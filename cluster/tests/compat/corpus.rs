@@ -147,6 +147,7 @@ items! {
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",
     definitions_in_the_dialect_postgres_are_kept: "0.3.0-dialect/postgres_dialect",
     schemas_grants_pages_and_encrypted_secrets_are_kept: "0.3.0-grants/grants",
+    replaced_views_drafts_and_sinks_continue: "0.3.0-pipeline/pipeline",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
     backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",

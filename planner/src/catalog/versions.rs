@@ -75,23 +75,20 @@ impl TableDefinition {
         Ok(())
     }
 
-    /// Returns the options that say how to reach its system.
-    pub(crate) fn connection_options(&self) -> impl Iterator<Item = (&String, &String)> {
-        let connector = self.implementation();
-        self.options
-            .iter()
-            .filter(move |(key, _)| connector.is_some_and(|it| it.is_for_connection(key)))
+    /// Returns whether its views restart with another value of an option. Such an option says how to reach
+    /// its system, or what becomes of a malformed row.
+    pub(crate) fn restarts_views(&self, key: &str) -> bool {
+        key == "on-error"
+            || key.ends_with(".ignore-parse-errors")
+            || self.implementation().is_some_and(|it| it.is_for_connection(key))
     }
 
-    /// Returns this definition in a view's job, with the connection options and the columns of a later one.
+    /// Returns this definition in a view's job, with those options and the columns of a later one.
     fn updated_by(&self, later: &Self) -> Self {
         let (mut table, connector) = (self.clone(), self.implementation());
         let added = connector.and_then(Connector::added_columns_option);
-        let is_updated = |key: &str| {
-            key == VISIBLE
-                || Some(key) == added
-                || connector.is_some_and(|it| it.is_for_connection(key))
-        };
+        let is_updated =
+            |key: &str| key == VISIBLE || Some(key) == added || self.restarts_views(key);
         table.options.retain(|key, _| !is_updated(key));
         let options = later.options.iter().filter(|(key, _)| is_updated(key));
         table.options.extend(options.map(|(key, value)| (key.clone(), value.clone())));

@@ -13,8 +13,8 @@ pub(crate) fn log_of(table: &TableDefinition) -> Option<&str> {
     table.options.get("path").map(String::as_str)
 }
 
-/// Checks that `table` can read the rows of `earlier`, if they have the same log. A column cannot
-/// be removed, because it could come back with another type.
+/// Checks that `table` can read the rows of `earlier`, if they have the same log. Only DROP COLUMN
+/// can remove a column, because it keeps the name from coming back with another type.
 pub(super) fn check_reads_log(
     table: &TableDefinition,
     earlier: &TableDefinition,
@@ -31,8 +31,12 @@ pub(super) fn check_reads_log(
         Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message)
             .with_help("to start without rows, DROP the table and CREATE it again"))
     };
+    if let Some(name) = earlier.dropped_columns().iter().find(|it| physical(table, it).is_some()) {
+        return refuse(name, "be added again");
+    }
     for stored in earlier.physical_columns() {
         match physical(table, &stored.name) {
+            None if table.dropped_columns().contains(&stored.name) => {}
             None => return refuse(&stored.name, "be removed or renamed"),
             Some(column) if !holds(&column.data_type, &stored.data_type) => {
                 let change = format!("change from {} to {}", stored.declared, column.declared);

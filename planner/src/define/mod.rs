@@ -74,10 +74,13 @@ impl Definer<'_> {
         let options: Vec<_> =
             create.options.iter().filter(|it| it.key == DIALECT).cloned().collect();
         let own = self.session_of(session, Pin::of_options(&options)?);
-        let table = self.define_table(self.context(&own), create)?;
+        let mut table = self.define_table(self.context(&own), create)?;
         let earlier = [Some(&create.name), create.like.as_ref()].into_iter().flatten();
         for earlier in earlier.filter(|_| self.checked).filter_map(|it| session.table(&it.value)) {
             log::check_reads_log(&table, earlier, create.name.span)?;
+            if log::log_of(&table).is_some_and(|log| log::log_of(earlier) == Some(log)) {
+                table.set_dropped_columns(&earlier.dropped_columns());
+            }
         }
         layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));
         Ok(format!("table {} created", create.name.value))

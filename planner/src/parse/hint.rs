@@ -15,7 +15,7 @@ use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, ORDERED, TABLE};
 use crate::settings::parse_duration;
-use crate::statement::{Statement, TableCommand, TableOption, Verb, ViewCommand, Write};
+use crate::statement::{Statement, TableCommand, TableOption, Verb, Write};
 use crate::visit::visit_mut;
 
 const STATE_TTL: &str = "STATE_TTL";
@@ -192,10 +192,9 @@ impl Attachment {
             Statement::Explain(explained) | Statement::Analyze(explained) => {
                 self.statement(explained)
             }
-            Statement::Materialized(command) => match command.as_mut() {
-                ViewCommand::Create(view, _) => self.visit(view.query.as_mut()),
-                _ => Ok(()),
-            },
+            Statement::Materialized(command) => {
+                command.definition_mut().map_or(Ok(()), |view| self.visit(view.query.as_mut()))
+            }
             Statement::Table(command) => match command.as_mut() {
                 TableCommand::CreateAs { query, .. } | TableCommand::Copy { query, .. } => {
                     self.visit(query.as_mut())

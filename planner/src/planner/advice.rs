@@ -11,7 +11,6 @@ use crate::bind::{corrected_call, name_of};
 use crate::settings::Settings;
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
-    ViewCommand,
 };
 use crate::visit::visit;
 
@@ -50,7 +49,7 @@ impl Advisor {
             Statement::CreateView(create) => self.examine(&create.query),
             Statement::CreateFunction(create) => self.examine(&create.body),
             Statement::Explain(inner) | Statement::Analyze(inner) => self.statement(inner),
-            Statement::Materialized(command) if let ViewCommand::Create(view, _) = &**command => {
+            Statement::Materialized(command) if let Some(view) = command.definition() => {
                 self.examine(&view.query);
             }
             Statement::Table(command) => match &**command {

@@ -205,7 +205,7 @@ impl ScriptPlanner<'_> {
     }
 }
 
-/// Returns whether an alteration changes only columns, or the way to the table's system.
+/// Returns whether an alteration changes only columns, or options that running views can adopt.
 fn views_can_follow(
     alteration: &Alteration,
     before: &TableDefinition,
@@ -214,15 +214,17 @@ fn views_can_follow(
     let of_rows = |table: &TableDefinition| {
         let (mut options, connector) = (table.plain_options(), table.implementation());
         options.retain(|key, _| {
-            !connector.is_some_and(|it| it.is_for_writers(key) || it.is_for_connection(key))
+            !(connector.is_some_and(|it| it.is_for_writers(key)) || table.restarts_views(key))
         });
         options
     };
     match alteration {
         Alteration::Add(_, None) | Alteration::DropColumns(_) => true,
         Alteration::Set(_) | Alteration::Reset(_) => {
+            let mut keys = before.options.keys().chain(after.options.keys());
+            let differs = |key: &String| before.options.get(key) != after.options.get(key);
             of_rows(before) == of_rows(after)
-                && !before.connection_options().eq(after.connection_options())
+                && keys.any(|key| after.restarts_views(key) && differs(key))
         }
         _ => false,
     }

@@ -8,7 +8,7 @@ use super::Session;
 use crate::catalog::{PUBLIC, full_name};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::names::{Place, Qualified, each_name, qualified_text};
-use crate::statement::{CreateView, ParsedStatement, Statement, ViewCommand};
+use crate::statement::{CreateView, ParsedStatement, Statement};
 
 /// Stands in the search path for the schema with the user's name.
 const USER_SCHEMA: &str = "$user";
@@ -130,10 +130,7 @@ impl<'a> SearchPath<'a> {
 fn created_view(statement: &mut Statement) -> Option<&mut CreateView> {
     match statement {
         Statement::CreateView(view) => Some(view),
-        Statement::Materialized(command) => match &mut **command {
-            ViewCommand::Create(view, _) => Some(view),
-            _ => None,
-        },
+        Statement::Materialized(command) => command.definition_mut(),
         _ => None,
     }
 }

@@ -127,3 +127,26 @@ impl Statement {
         }
     }
 }
+
+impl ViewCommand {
+    /// Returns the definition that the command creates, or gives to an existing view.
+    pub(crate) fn definition(&self) -> Option<&CreateView> {
+        match self {
+            Self::Create(create, _) => Some(create),
+            Self::Pipeline(it) if let PipelineCommand::Replace(it) = &**it => Some(&it.create),
+            _ => None,
+        }
+    }
+
+    /// Like [`definition`](Self::definition), to change it.
+    pub(crate) fn definition_mut(&mut self) -> Option<&mut CreateView> {
+        match self {
+            Self::Create(create, _) => Some(create),
+            Self::Pipeline(command) => match &mut **command {
+                PipelineCommand::Replace(replacement) => Some(&mut replacement.create),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+}

@@ -582,6 +582,43 @@ class PostgresDialect(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in ("notes", "halves", "tags")}
 
 
+class Pipeline(Scenario):
+    """A replaced view, dependents that lack its replacement, a draft and a dropped column."""
+
+    crashes = True
+    sums = "SELECT {} FROM orders GROUP BY k"
+    sink = "WITH ('connector' = 'filesystem', 'path' = 'sdfs:///out', 'format' = 'debezium-json')"
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(f"""CREATE TABLE orders (id INT PRIMARY KEY, note STRING, k INT, n INT);
+            INSERT INTO orders VALUES (1, 'a', 1, 1), (2, 'b', 1, 2), (3, 'c', 2, 4);
+            CREATE MATERIALIZED VIEW sums AS {self.sums.format("k, SUM(n) AS s, COUNT(*) AS c")};
+            CREATE MATERIALIZED VIEW copied AS SELECT * FROM sums;
+            CREATE SINK out FROM sums {self.sink};
+            CREATE TABLE written (k INT, s BIGINT, c BIGINT) {self.sink};
+            ALTER MATERIALIZED VIEW copied SUSPEND; ALTER SINK out SUSPEND""")
+        cluster.sql("ALTER TABLE orders DROP COLUMN note; INSERT INTO orders VALUES (4, 2, 8)")
+        doubled = self.sums.format("-k AS first, k, 2 * SUM(n) AS s, COUNT(*) AS c")
+        cluster.sql(f"""CREATE OR REPLACE MATERIALIZED VIEW sums AS {doubled};
+            CREATE MATERIALIZED VIEW draft REPLACES sums AS {doubled} HAVING COUNT(*) > 2""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks() | {"diff": query("SHOW DIFF draft")}
+
+    def commands(self) -> list[Command]:
+        later = """INSERT INTO orders VALUES (5, 1, 16); ALTER MATERIALIZED VIEW draft APPLY;
+            ALTER MATERIALIZED VIEW copied RESUME; ALTER SINK out RESUME; FLUSH"""
+        return [["sql", "-c", later]]
+
+    def settle(self, cluster: Cluster) -> None:
+        written = "SELECT k, s FROM written"
+        wait_until("the sink is current", lambda: "1,38" in cluster.run(*query(written)))
+
+    def final_checks(self) -> dict[str, Command]:
+        checks = {name: query(f"SELECT * FROM {name}") for name in ("orders", "sums", "copied")}
+        return checks | {"written": query("SELECT k, SUM(s), COUNT(*) FROM written GROUP BY k")}
+
+
 class Grants(Scenario):
     """Schemas, grants, a catalog in pages, a renamed input, an encrypted secret and intervals."""
 
@@ -824,6 +861,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
+        Pipeline("pipeline"),
         Grants("grants"),
         Views("views"),
         RunningViews("running_views"),

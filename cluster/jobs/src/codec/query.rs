@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
-use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{TableReference, internal_err, plan_err};
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::execution::TaskContext;
@@ -25,11 +25,26 @@ use super::graph::{decode_source, encode_source};
 
 pub(super) fn encode(query: &BatchQuery) -> Result<proto::Query> {
     on_deep_stack(|| {
-        let plan = logical_plan_to_bytes_with_extension_codec(&query.plan, &Codec::default())
+        let plan = with_decodable_names(&query.plan)
+            .and_then(|plan| logical_plan_to_bytes_with_extension_codec(&plan, &Codec::default()))
             .map_err(|error| Error::compute("encode a query", error))?;
         let parallelism = query.parallelism as u32;
         Ok(proto::Query { plan, shape: shape_of(&query.plan)?, parallelism })
     })
+}
+
+/// Splits the names of tables at their periods, as the decoder does with the qualifiers of columns.
+fn with_decodable_names(plan: &LogicalPlan) -> DataFusionResult<LogicalPlan> {
+    let renamed = plan.clone().transform_up_with_subqueries(|mut node| {
+        let name = match &mut node {
+            LogicalPlan::TableScan(scan) => &mut scan.table_name,
+            LogicalPlan::SubqueryAlias(aliased) => &mut aliased.alias,
+            _ => return Ok(Transformed::no(node)),
+        };
+        *name = TableReference::parse_str_normalized(&name.to_string(), true);
+        Ok(Transformed::yes(node))
+    });
+    Ok(renamed?.data)
 }
 
 /// Decodes a query, with functions looked up by name.

@@ -139,7 +139,8 @@ impl Pair<'_> {
         if keys.len() != old_keys.len()
             || !pairs.all(|(new, old)| self.old_column(0, *new, &[*old]).is_some())
         {
-            return Ok(Err(format!("the keys of {} have changed", self.title())));
+            let title = self.title();
+            return Ok(Err(format!("the keys of {title} have other values or another order")));
         }
         let (may_drop, emits) = match (&self.old.node.spec, &self.new.node.spec) {
             (OperatorSpec::GroupAggregate(old), OperatorSpec::GroupAggregate(new)) => {
@@ -174,10 +175,10 @@ impl Pair<'_> {
                 self.title()
             )));
         }
-        let (old_width, width) =
-            (self.old.node.output.fields().len(), self.new.node.output.fields().len());
-        let (first, old_first) = (width - calls.len(), old_width - old_calls.len());
-        let outputs: Vec<_> = (0..first).chain(kept.iter().map(|call| old_first + call)).collect();
+        // The keys come first, and the bounds of a window last.
+        let bounds = keys.len() + old_calls.len()..self.old.node.output.fields().len();
+        let results = kept.iter().map(|call| keys.len() + call);
+        let outputs: Vec<_> = (0..keys.len()).chain(results).chain(bounds).collect();
         let transfer = if is_whole { Transfer::Whole } else { Transfer::Aggregates(kept) };
         Ok(Ok(Match {
             emitting: emits.then(|| transfer.clone()),

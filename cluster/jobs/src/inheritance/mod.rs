@@ -217,7 +217,8 @@ impl<'a> Inheritance<'a> {
             NodeKind::Source(source) => return Ok(self.fate_of_source(source, free)),
             NodeKind::Sink(_) => return Ok(Fate::New("the SELECT list has changed".to_owned())),
         };
-        let mut cause = format!("{} is new", new.node.spec.clauses(&new.node.inputs).title);
+        let mut cause =
+            format!("there is no state for {}", new.node.spec.clauses(&new.node.inputs).title);
         for (place, node) in free {
             let NodeKind::Operator(operator) = &node.kind else { continue };
             let old = Side { node: operator, ports: &self.old_ports[place] };

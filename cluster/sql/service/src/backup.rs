@@ -140,7 +140,8 @@ impl Outside {
         for (name, does) in &self.views {
             self.suspend_view(name).await?;
             notes.push(format!(
-                "view {name} is suspended: it {does}. Resume it with ALTER MATERIALIZED VIEW … RESUME"
+                "view {name} is suspended: it {does}. Resume it with ALTER MATERIALIZED VIEW … RESUME, \
+                 or a sink with ALTER SINK … RESUME"
             ));
         }
         for (name, id) in &self.sources {

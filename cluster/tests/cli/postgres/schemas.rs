@@ -98,3 +98,18 @@ async fn a_comment_on_a_column_is_for_the_table_in_the_named_schema() {
     let comments = "SELECT objoid::regclass, description FROM pg_description ORDER BY 2";
     assert_eq!(raw.rows(comments).await, ["s.t|key", "s.t|text"]);
 }
+
+#[tokio::test]
+async fn a_batch_job_reads_a_table_and_a_view_of_another_schema() {
+    let server = start_postgres().await;
+    let mut raw = server.raw().await;
+    raw.rows(TWO).await;
+    raw.rows("INSERT INTO s.t VALUES (2, 'two'); CREATE VIEW s.all_rows AS SELECT * FROM s.t")
+        .await;
+    for relation in ["s.t", "s.all_rows"] {
+        let query = format!("SELECT * FROM {relation} WHERE id > (SELECT max(id) FROM t)");
+        raw.rows(&format!("CREATE TABLE copied AS {query}")).await;
+        assert_eq!(raw.rows("SELECT * FROM copied").await, ["2|two"]);
+        raw.rows("DROP TABLE copied").await;
+    }
+}

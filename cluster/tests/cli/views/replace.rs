@@ -66,6 +66,18 @@ async fn a_replacement_that_fails_or_is_refused_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_replacement_keeps_its_hints_and_the_tables_of_its_search_path() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let script = "CREATE SCHEMA s; CREATE TABLE t (n INT); CREATE TABLE s.t (n INT);
+        INSERT INTO t VALUES (1); INSERT INTO s.t VALUES (2); USE s;
+        CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT SUM(n) AS n FROM t;
+        CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT /*+ ORDERED */ 10 * SUM(n) AS n FROM t";
+    cluster.sql(script).await;
+    assert_eq!(cluster.sql("REFRESH MATERIALIZED VIEW s.v; SELECT * FROM s.v").await, ["20"]);
+    assert!(cluster.sql("SHOW MATERIALIZED VIEWS").await[0].contains("FROM s.t"));
+}
+
+#[tokio::test]
 async fn dependents_of_an_append_only_view_follow_its_replacement_and_can_be_dropped() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(

@@ -97,6 +97,7 @@ impl Leader {
         };
         let (rows, changed) = match self.timeline.answer(request).await? {
             Reply::Snapshot(snapshot) => (self.rows_of(&snapshot).await, snapshot.changed),
+            Reply::Replaced { .. } => panic!("no relation is replaced"),
             Reply::Changes { parts, changed } => {
                 let mut rows = Rows::default();
                 for part in parts {

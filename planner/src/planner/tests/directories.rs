@@ -99,11 +99,11 @@ fn only_options_that_no_reader_uses_change_under_a_materialized_view() {
     );
     let allowed = "ALTER TABLE h SET ('size-limit' = '9 gb', 'retention' = '1 h');
         ALTER TABLE h SET ('csv.field-delimiter' = ';'); ALTER TABLE h RESET ('retention');
+        ALTER TABLE h ADD k INT;
         ALTER TABLE f SET ('compaction.grace-period' = '1 min')";
     assert_eq!(outcome(&session, allowed), Default::default());
     for change in [
         "h SET ('size-limit' = '9 gb', 'scan.startup.mode' = 'latest-offset')",
-        "h ADD k INT",
         "f SET ('retention' = '1 d')",
     ] {
         check_refused(&session, &format!("ALTER TABLE {change}"), "view 'v' depends on it");

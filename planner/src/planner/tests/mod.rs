@@ -339,6 +339,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::View(step) => format!("{:?} {}", step.action, step.name),
         Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
         Step::Write(write) => format!("write {}", write.table.name),
+        Step::Pipeline(_) => "pipeline".to_owned(),
     };
     assert_eq!(steps.iter().map(describe).collect::<Vec<_>>(), expected);
 }

@@ -1,5 +1,6 @@
 //! The status of one job: its state, progress, checkpoints and restarts.
 
+mod checkpoints;
 mod description;
 mod freshness;
 mod input_warnings;
@@ -13,9 +14,9 @@ use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Instant, TimestampMs};
 use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::state::Counts;
-use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
+use rainstorm_engine::{Attempt, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
-use rainstorm_proto::master::{Progress, SnapshotReport};
+use rainstorm_proto::master::Progress;
 use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
 use tokio::sync::{Notify, mpsc, watch};
@@ -27,8 +28,6 @@ use super::source_counts::SourceLedger;
 use super::sources::SourceStatus;
 use crate::convert::{self, SharedGraph};
 
-/// How many recent checkpoints are listed.
-const REMEMBERED_CHECKPOINTS: usize = 10;
 /// How many recent restart causes are listed.
 const REMEMBERED_RESTARTS: usize = 5;
 /// The error of a checkpoint that was in progress when the tasks were stopped.
@@ -303,52 +302,6 @@ impl Job {
     /// Announces the path of a completed savepoint.
     pub(crate) fn saved(&self, path: String) {
         self.savepoint.send_replace(path);
-    }
-
-    /// Records that a checkpoint has been triggered.
-    pub(crate) fn checkpoint_triggered(&self, epoch: Epoch, now: TimestampMs) {
-        let checkpoints = &mut self.status().checkpoints;
-        if checkpoints.back().is_some_and(|last| last.epoch == epoch.0) {
-            return;
-        }
-        if checkpoints.len() == REMEMBERED_CHECKPOINTS {
-            checkpoints.pop_front();
-        }
-        let (epoch, triggered_ms) = (epoch.0, now);
-        let started = client::Checkpoint { epoch, triggered_ms, ..client::Checkpoint::default() };
-        checkpoints.push_back(started);
-    }
-
-    /// Records the size of a checkpoint's state.
-    pub(crate) fn checkpoint_written(&self, epoch: u64, state_bytes: u64) {
-        self.checkpoint(epoch, |checkpoint| checkpoint.state_bytes = state_bytes);
-    }
-
-    /// Records a worker's row counts, alignment time and written bytes for a checkpoint.
-    pub(crate) fn checkpoint_reported(&self, worker: &WorkerId, report: &SnapshotReport) {
-        if let Some(progress) = &report.progress {
-            self.status().source_counts.report(report.epoch, worker, &progress.sources);
-        }
-        if report.has_backlog {
-            let last = &mut self.status().last_with_backlog;
-            *last = report.epoch.max(*last);
-        }
-        self.checkpoint(report.epoch, |checkpoint| {
-            checkpoint.alignment_ms = checkpoint.alignment_ms.max(report.alignment_ms);
-            checkpoint.written_bytes += report.written_bytes;
-        });
-    }
-
-    /// Records that a checkpoint was aborted.
-    pub(crate) fn checkpoint_failed(&self, epoch: Epoch, error: &str) {
-        self.checkpoint(epoch.0, |checkpoint| error.clone_into(&mut checkpoint.error));
-    }
-
-    fn checkpoint(&self, epoch: u64, change: impl FnOnce(&mut client::Checkpoint)) {
-        let checkpoints = &mut self.status().checkpoints;
-        if let Some(checkpoint) = checkpoints.iter_mut().rev().find(|it| it.epoch == epoch) {
-            change(checkpoint);
-        }
     }
 
     /// Records the slots of an attempt, and the row counts that it starts from.

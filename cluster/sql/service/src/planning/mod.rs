@@ -2,6 +2,8 @@
 
 mod replanning;
 mod restored;
+mod settings;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,9 +13,7 @@ use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::connector::timeline::ManagedSink;
-use rainstorm_engine::graph::SinkTarget;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
 use rainstorm_engine::{Error, ErrorKind};
@@ -23,9 +23,9 @@ use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
-use rainstorm_planner::catalog::{Catalog, Change, Namespace, TableDefinition};
+use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::script::{JobPlan, Script, Step, TimedStep};
+use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
 use rainstorm_planner::transaction::{SETTING_PREFIX, TransactionLimits};
@@ -37,27 +37,23 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::replanning::{ReplanInputs, Replanner};
+use self::settings::{
+    default_parallelism, reset_default_parallelism, reset_restored, reset_script_state,
+};
+pub(crate) use self::views::{SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
+use self::views::{connect_moved_view, connect_sink};
 use crate::events::Stop;
 use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
-use crate::upgrade::view_graph::{MOVED_VARIABLE, put_on_timeline};
+use crate::upgrade::view_graph::MOVED_VARIABLE;
 use crate::users::Users;
 
-/// The setting for the number of tasks per operator.
-const PARALLELISM: &str = "parallelism.default";
 /// The setting that names a job.
 pub(crate) const JOB_NAME: &str = "pipeline.name";
 /// The setting that limits how long a statement may take.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
-/// The variable that marks a submitted script as the job of a view. Its value is the view's name.
-pub(crate) const VIEW_VARIABLE: &str = "materialized view";
-/// The variable that marks the job of a view as planned for the timeline.
-pub(crate) const TICKED_VARIABLE: &str = "view on the timeline";
-
-/// The variable that marks the job of a view as that of a sink. Its value is the sink's relation, as JSON.
-pub(crate) const SINK_VARIABLE: &str = "relation of the sink";
 
 /// A planned script.
 pub(crate) struct Planned {
@@ -419,87 +415,6 @@ impl ScriptPlanner {
             checkpoint_storage,
             replan_inputs,
         })
-    }
-}
-
-/// Resets the parallelism if it is the number of slots, which is the script's default and not the
-/// session's choice. Returns whether it was.
-fn reset_default_parallelism(session: &mut Session, slots: usize) -> bool {
-    let is_default = session.settings.parallelism() == Some(slots);
-    if is_default {
-        let _ = session.settings.reset(PARALLELISM);
-    }
-    is_default
-}
-
-/// Resets what belongs to one script and not to its session, such as the version of a restored job.
-fn reset_script_state(session: &mut Session) {
-    session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
-    session.settings.use_timeline(TimelineUse::None);
-    session.settings.imply_parallelism(false);
-}
-
-/// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
-fn default_parallelism(session: &mut Session, slots: usize) -> Result<bool, Failure> {
-    let is_implied = session.settings.parallelism().is_none();
-    if is_implied {
-        let set = session.settings.set(PARALLELISM, &slots.to_string());
-        set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
-    }
-    session.settings.imply_parallelism(is_implied);
-    Ok(is_implied)
-}
-
-/// Changes the job of a view that release 0.2 has built, if that has moved to the timeline.
-fn connect_moved_view(
-    request: &ExecuteRequest,
-    session: &Session,
-    steps: &mut [TimedStep],
-) -> Result<(), Stop> {
-    let view = request.variables.get(VIEW_VARIABLE);
-    let Some(view) = view.filter(|_| request.variables.contains_key(MOVED_VARIABLE)) else {
-        return Ok(());
-    };
-    for timed in steps {
-        if let Step::Job(job) = &mut timed.step {
-            let definitions = session.catalog.inherited_in_use();
-            put_on_timeline(&mut job.graph, &definitions, view, &request.job_name)?;
-        }
-    }
-    Ok(())
-}
-
-/// Makes the job of a sink commit its checkpoints to the timeline, as that of a view does.
-fn connect_sink(request: &ExecuteRequest, steps: &mut [TimedStep]) -> Result<(), Error> {
-    let relation = request.variables.get(SINK_VARIABLE);
-    let Some(relation) = relation.filter(|_| request.variables.contains_key(VIEW_VARIABLE)) else {
-        return Ok(());
-    };
-    let relation =
-        serde_json::from_str(relation).map_err(|it| Error::unreadable("the job of a sink", it))?;
-    let mark = ManagedSink { relation, has_upserts: false, is_external: true };
-    for timed in steps {
-        let Step::Job(job) = &mut timed.step else { continue };
-        for sink in job.graph.stages.iter_mut().filter_map(|stage| stage.sink.as_mut()) {
-            if let SinkTarget::Connector { options, .. } = &mut sink.target
-                && TableDefinition::is_target_of_sink(&sink.table)
-            {
-                mark.add_to(options);
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Resets the settings that belong to a restored job, and not to the session.
-fn reset_restored<'a>(
-    session: &mut Session,
-    saved: impl Iterator<Item = (&'a String, &'a String)>,
-) {
-    for (key, value) in saved {
-        if session.settings.get(key).is_ok_and(|now| now == value) {
-            let _ = session.settings.reset(key);
-        }
     }
 }
 

@@ -72,10 +72,9 @@ impl Scripts {
             floor = floor.max(timeline.confirmed_now().await?);
         }
         let (deadline, mut served) = (clock.instant() + settings.timeout, relations.to_vec());
-        let may_be_replaced = |it: &Arc<Definition>| {
-            it.url().contains("/view-") || GenerationId::of_url(it.url()).is_some()
-        };
-        let may_be_replaced = relations.iter().any(may_be_replaced);
+        let mut urls = relations.iter().map(|relation| relation.url());
+        let may_be_replaced =
+            urls.any(|it| it.contains("/view-") || GenerationId::of_url(it).is_some());
         let mut faults = Vec::new();
         let mut moment = loop {
             if may_be_replaced {

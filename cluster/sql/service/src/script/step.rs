@@ -71,6 +71,7 @@ impl ScriptRun {
         zone: Zone,
         events: &Events,
     ) -> Result<(), Stop> {
+        let storage = &self.scripts.node.connectors.storage;
         match step {
             Step::Done { message } => send(events, Event::Message(message)).await,
             Step::Warning { message } => send(events, Event::Warning(message)).await,
@@ -107,9 +108,7 @@ impl ScriptRun {
             Step::DropJob { name, if_exists } => {
                 self.drop_job(&name, if_exists, events).boxed().await
             }
-            Step::Secret(command) => {
-                secrets::execute(&self.scripts.node.connectors.storage, command, events).await
-            }
+            Step::Secret(it) => secrets::execute(storage, it, events).await,
             Step::User(it) => {
                 let users = &self.scripts.planner.users;
                 users.execute(it, self.user.as_ref(), &self.accounts, events).await

@@ -1,5 +1,6 @@
 //! The operator chain of a task: operators that run in sequence without queues between them.
 
+mod link;
 pub(super) mod policy;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -450,57 +451,6 @@ fn first_part(batch: Batch, output: &mut Output) -> Result<Batch> {
     }
     let first = batch.slice(0, count);
     first.with_rows(views::compact(first.rows()))
-}
-
-impl Link {
-    fn next_timer(&self) -> Option<TimestampMs> {
-        self.operator.next_timer().filter(|_| !self.follows_ticks)
-    }
-
-    /// Delivers a step to the operator. Returns the step for the next operator, which follows the
-    /// emitted rows.
-    fn deliver(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
-        let is_due =
-            matches!(step, Step::Timers) && self.next_timer().is_some_and(|due| due <= now);
-        let Self { operator, output, meter, watermark, follows_ticks, .. } = self;
-        match step {
-            Step::Rows(port, batch) => {
-                meter.input.count(&batch);
-                let process = || operator.process(port, batch, now, output);
-                meter.time(|| function::with_current_watermark(*watermark, process))?;
-                meter.late_rows.store(operator.counts().late_rows, Relaxed);
-                Ok(None)
-            }
-
-            Step::Watermark(watermark) => {
-                let passed = meter.time(|| operator.watermark(watermark, output))?;
-                Ok(self.rise(Some(passed)).map(Step::Watermark))
-            }
-            Step::Timers if is_due => {
-                let reached = meter.time(|| operator.processing_time(now, output))?;
-                Ok(self.rise(reached).map(Step::Watermark).or(Some(Step::Timers)))
-            }
-            Step::Timers => Ok(Some(Step::Timers)),
-            Step::Tick if *follows_ticks => {
-                meter.time(|| operator.processing_time(now, output)).map(|_| Some(Step::Tick))
-            }
-            Step::Tick => Ok(Some(Step::Tick)),
-            Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
-            Step::Barrier => {
-                meter.time(|| operator.flush_for_barrier(output)).map(|()| Some(Step::Barrier))
-            }
-            Step::PortEnded(port) => meter.time(|| operator.end(port, output)).map(|()| None),
-            Step::Ended => meter.time(|| operator.end(0, output)).map(|()| Some(Step::Ended)),
-        }
-    }
-
-    /// Returns the output watermark if it has advanced.
-    fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
-        let risen = to.filter(|watermark| *watermark > self.watermark)?;
-        self.watermark = risen;
-        self.meter.watermark_ms.store(risen.0, Relaxed);
-        Some(risen)
-    }
 }
 
 #[cfg(test)]

@@ -14,9 +14,9 @@
 
 
 {#
-  CREATE TABLE AS is always a job, and a job cannot decode some queries of tables outside the schema
-  `public`. The leader runs an INSERT that reads only stored relations. With a contract, dbt-postgres
-  already uses INSERT. Batch mode refuses an unbounded query, whose INSERT would become a lasting job.
+  CREATE TABLE AS is always a job, whereas the leader runs an INSERT that reads only stored relations.
+  With a contract, dbt-postgres already uses INSERT. Batch mode refuses an unbounded query, whose
+  INSERT would become a lasting job.
 #}
 {% macro rainstorm__create_table_as(temporary, relation, sql) %}
   set 'execution.runtime-mode' = 'batch';

@@ -431,7 +431,12 @@ impl Mirror {
         self.source.status.send_if_modified(|status| {
             let mut next = Status { tables: self.tables.progress(), ..status.clone() };
             if is_connected {
-                next.definition = Some(self.tables.definition().unwrap_or(&self.record).clone());
+                // The catalog may already have options that this connection was not made with.
+                let is_own = |it: &&SharedSource| {
+                    (&it.options, it.restarts) == (&self.record.options, self.record.restarts)
+                };
+                let definition = self.tables.definition().filter(is_own);
+                next.definition = Some(definition.unwrap_or(&self.record).clone());
                 next.fault = obstacle.map(SourceFault::Waiting);
             }
             std::mem::replace(status, next.clone()) != next

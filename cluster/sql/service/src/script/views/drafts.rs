@@ -13,8 +13,9 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::{Definition, Timeline};
 
-use super::builds::Build;
+use super::builds::{Build, Role, view_id};
 use super::seed::seed_directory;
 use super::stored::StoredBuild;
 use super::{dropped, hand_over};
@@ -205,4 +206,35 @@ impl Scripts {
         Err(refused("its state changes faster than it can be copied; SUSPEND the view first")
             .into())
     }
+}
+
+/// Completes the replacements that concern the build at a URL. Returns its role after them.
+pub(super) async fn after_handovers(
+    timeline: &Timeline,
+    url: &str,
+    role: Role,
+    catalog: &Catalog,
+) -> Result<Role> {
+    let tables: Vec<_> = match &role {
+        Role::Newest(view, record) => record
+            .followed
+            .iter()
+            .filter_map(|name| catalog.exact_table(name))
+            .chain([view])
+            .collect(),
+        Role::Replaced | Role::Dropped if !timeline.is_replaced(url) => {
+            catalog.tables().filter(|table| table.predecessor().as_deref() == Some(url)).collect()
+        }
+        _ => Vec::new(),
+    };
+    for table in tables {
+        hand_over(timeline, table).await?;
+    }
+    // A view that a draft has replaced is missing from the catalog, as a dropped one is.
+    let is_other = |current: Arc<Definition>| view_id(current.url()) != view_id(url);
+    Ok(if matches!(role, Role::Dropped) && timeline.current(url).is_some_and(is_other) {
+        Role::Replaced
+    } else {
+        role
+    })
 }

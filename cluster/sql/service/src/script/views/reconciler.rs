@@ -12,12 +12,12 @@ use rainstorm_jobs::record::JobRecord;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
-use rainstorm_timeline::{Definition, Timeline, Timestamp};
+use rainstorm_timeline::{Timeline, Timestamp};
 use tokio::sync::watch;
 
 use super::backlog::Backlog;
-use super::builds::{Build, Failed, Report, Role, view_id};
-use super::hand_over;
+use super::builds::{Build, Failed, Report, Role};
+use super::drafts::after_handovers;
 use super::inputs::{Inputs, followed};
 use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
 use super::origins::not_rebuilt;
@@ -175,7 +175,12 @@ impl Reconciler {
             (Arc::clone(&index.snapshot), index.role_of(&self.build))
         };
         let now = self.scripts.node.clock.instant();
-        let role = self.after_handovers(role, &snapshot.catalog).await?;
+        let role = match &self.timeline {
+            Some(timeline) => {
+                after_handovers(timeline, &self.build.url, role, &snapshot.catalog).await?
+            }
+            None => role,
+        };
         let is_read = self.timeline.as_ref().is_some_and(|it| it.is_still_read(&self.build.url));
         let wait = match role {
             Role::Newest(view, record) if self.scripts.is_abandoned(&view, &record) => {
@@ -209,34 +214,6 @@ impl Reconciler {
             }
         };
         Ok(ControlFlow::Continue(wait))
-    }
-
-    /// Completes the replacements that concern the build. Returns its role after them.
-    async fn after_handovers(&self, role: Role, catalog: &Catalog) -> Result<Role> {
-        let Some(timeline) = &self.timeline else { return Ok(role) };
-        let url = &self.build.url;
-        let tables: Vec<_> = match &role {
-            Role::Newest(view, record) => record
-                .followed
-                .iter()
-                .filter_map(|name| catalog.exact_table(name))
-                .chain([view])
-                .collect(),
-            Role::Replaced | Role::Dropped if !timeline.is_replaced(url) => {
-                catalog.tables().filter(|table| table.predecessor().as_ref() == Some(url)).collect()
-            }
-            _ => Vec::new(),
-        };
-        for table in tables {
-            hand_over(timeline, table).await?;
-        }
-        // A view that a draft has replaced is missing from the catalog, as a dropped one is.
-        let is_other = |current: Arc<Definition>| view_id(current.url()) != view_id(url);
-        Ok(if matches!(role, Role::Dropped) && timeline.current(url).is_some_and(is_other) {
-            Role::Replaced
-        } else {
-            role
-        })
     }
 
     /// Stops the job if ALTER has changed its settings or its external tables. It then starts again from

@@ -110,6 +110,10 @@ impl Scripts {
                 "KEEP STATE is not possible, because {cause}, so table '{table}' must be read again; it \
                  allows only changes to the filters and expressions of append-only input"
             ))
+        } else if let Some(table) = best.added.first().filter(|_| keeps_state) {
+            Some(format!(
+                "KEEP STATE is not possible, because the view has not read table '{table}'"
+            ))
         } else {
             let origins =
                 Box::pin(self.origins_of_draft((draft, &record), catalog, &original, &best)).await;

@@ -1,0 +1,50 @@
+//! The settings that a session has only for the time of one script.
+
+use rainstorm_engine::ErrorKind;
+use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_jobs::Failure;
+use rainstorm_planner::session::Session;
+use rainstorm_planner::settings::TimelineUse;
+
+/// The setting for the number of tasks per operator.
+const PARALLELISM: &str = "parallelism.default";
+
+/// Resets the parallelism if it is the number of slots, which is the script's default and not the
+/// session's choice. Returns whether it was.
+pub(super) fn reset_default_parallelism(session: &mut Session, slots: usize) -> bool {
+    let is_default = session.settings.parallelism() == Some(slots);
+    if is_default {
+        let _ = session.settings.reset(PARALLELISM);
+    }
+    is_default
+}
+
+/// Resets what belongs to one script and not to its session, such as the version of a restored job.
+pub(super) fn reset_script_state(session: &mut Session) {
+    session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+    session.settings.use_timeline(TimelineUse::None);
+    session.settings.imply_parallelism(false);
+}
+
+/// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
+pub(super) fn default_parallelism(session: &mut Session, slots: usize) -> Result<bool, Failure> {
+    let is_implied = session.settings.parallelism().is_none();
+    if is_implied {
+        let set = session.settings.set(PARALLELISM, &slots.to_string());
+        set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
+    }
+    session.settings.imply_parallelism(is_implied);
+    Ok(is_implied)
+}
+
+/// Resets the settings that belong to a restored job, and not to the session.
+pub(super) fn reset_restored<'a>(
+    session: &mut Session,
+    saved: impl Iterator<Item = (&'a String, &'a String)>,
+) {
+    for (key, value) in saved {
+        if session.settings.get(key).is_ok_and(|now| now == value) {
+            let _ = session.settings.reset(key);
+        }
+    }
+}
