@@ -95,7 +95,8 @@ async fn a_comment_on_a_column_is_for_the_table_in_the_named_schema() {
     raw.rows(TWO).await;
     raw.rows("COMMENT ON COLUMN s.t.v IS 'text'; COMMENT ON COLUMN rainstorm.s.t.id IS 'key'")
         .await;
-    let comments = "SELECT objoid::regclass, description FROM pg_description ORDER BY 2";
+    let comments = "SELECT objoid::regclass, description FROM pg_description
+        WHERE objsubid > 0 ORDER BY 2";
     assert_eq!(raw.rows(comments).await, ["s.t|key", "s.t|text"]);
 }
 

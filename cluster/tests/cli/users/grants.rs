@@ -184,3 +184,25 @@ async fn a_subscription_ends_when_it_loses_its_privilege() {
     let error = error_of(changes.next().await.unwrap(), "the subscription");
     assert_eq!(*error.code(), SqlState::INSUFFICIENT_PRIVILEGE, "{error}");
 }
+
+#[tokio::test]
+async fn a_user_replaces_only_own_views_and_only_with_what_is_granted() {
+    let (_cluster, ada, nan) = shop().await;
+    let definitions = "GRANT CREATE ON SCHEMA public TO nan;
+        CREATE MATERIALIZED VIEW theirs AS SELECT id FROM notes; GRANT SELECT ON theirs TO nan";
+    ada.batch_execute(definitions).await.unwrap();
+    let own = "CREATE MATERIALIZED VIEW own AS SELECT id FROM notes;
+        CREATE OR REPLACE MATERIALIZED VIEW own AS SELECT id + 1 AS id FROM notes";
+    nan.batch_execute(own).await.unwrap();
+    let of_others = [
+        "CREATE OR REPLACE MATERIALIZED VIEW theirs AS SELECT id FROM own",
+        "CREATE MATERIALIZED VIEW draft REPLACES theirs AS SELECT id FROM own",
+        "ALTER MATERIALIZED VIEW theirs SET PARALLELISM 1",
+    ];
+    denied(&nan, "does not own", &of_others).await;
+    let hidden = ["ALTER MATERIALIZED VIEW own AS SELECT total AS id FROM payroll"];
+    denied(&nan, "no SELECT privilege on 'payroll'", &hidden).await;
+    let source = "CREATE SOURCE s WITH ('connector' = 'postgres-cdc') FOR ALL TABLES";
+    denied(&nan, "sources", &[source, "SHOW SOURCES"]).await;
+    assert_eq!(rows(&nan, "SELECT * FROM own").await, ["2"]);
+}

@@ -18,7 +18,7 @@ async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
     cluster.sql(&definitions).await;
     for (statement, reason) in [
         ("DROP TABLE t", "materialized view 'a' depends on it"),
-        ("ALTER TABLE t RENAME n TO m", "materialized view 'a'"),
+        ("ALTER TABLE t SET ('retention' = '1 d')", "materialized view 'a' depends on it"),
         ("CREATE OR REPLACE VIEW plain AS SELECT 1 AS n", "materialized view 'a' depends on it"),
         ("DROP FUNCTION twice", "materialized view 'a' depends on it"),
         ("DROP MATERIALIZED VIEW a", "view 'b' depends on it"),
