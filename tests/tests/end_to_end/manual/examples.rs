@@ -11,6 +11,7 @@ use std::path::Path;
 use libtest_mimic::Failed;
 use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
+use rainstorm_planner::settings::TimelineUse;
 use rainstorm_testing::Cluster;
 
 use super::markdown::{Example, Page};
@@ -41,6 +42,7 @@ pub(super) async fn check(page: &Page) -> Result<(), Failed> {
 fn plan(page: &Page, examples: &[Example], directory: &Path) -> Result<(), String> {
     with_planner(|planner| {
         let mut session = Session::default();
+        session.settings.use_timeline(TimelineUse::Writes);
         for example in examples {
             let script = Script {
                 text: example.sql.clone(),

@@ -10,7 +10,7 @@ use super::root;
 /// Fences whose content is not run. Any other fence is an error, so that a typo cannot turn an
 /// example off.
 const PLAIN_FENCES: &[&str] =
-    &["csv", "ini", "json", "python", "rust", "sh", "sql service", "text", "toml", "yaml"];
+    &["csv", "ini", "jinja", "json", "python", "rust", "sh", "sql service", "text", "toml", "yaml"];
 
 /// A Markdown file, split into fenced blocks and prose.
 pub(super) struct Page {
