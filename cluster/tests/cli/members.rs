@@ -2,31 +2,30 @@
 
 use std::path::Path;
 
-use rainstorm_testing::pause;
+use rainstorm_testing::{pause, retry};
 
 use crate::{Ran, interrupt, run, serving, signal};
 
 /// Returns what is said of each node, once that is `expected`.
 async fn states(directory: &Path, expected: &[(&str, &str)]) {
-    loop {
+    retry(async || {
         let ran = run(directory, &["members", "--format", "csv"]).await;
         let rows = ran.stdout.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>());
-        let states: Vec<_> = rows.map(|row| (row[0].to_owned(), row[1].to_owned())).collect();
-        if states.iter().map(|(name, state)| (&**name, &**state)).eq(expected.iter().copied()) {
-            return;
-        }
-    }
+        let is_expected = rows.map(|row| (row[0], row[1])).eq(expected.iter().copied());
+        is_expected.then_some(()).ok_or(format!("expected {expected:?}: {}", ran.stdout))
+    })
+    .await;
 }
 
 /// Returns once a cluster has logged that a node was refused, with all of these words in one line.
 pub(crate) async fn refused(directory: &Path, arguments: &[&str], words: &[&str]) {
-    loop {
+    retry(async || {
         let ran = run(directory, &[&["logs", "--level", "warn"], arguments].concat()).await;
         let mut lines = ran.stdout.lines().filter(|line| line.contains("a node was refused"));
-        if lines.any(|line| words.iter().all(|word| line.contains(word))) {
-            return;
-        }
-    }
+        let is_logged = lines.any(|line| words.iter().all(|word| line.contains(word)));
+        is_logged.then_some(()).ok_or(format!("expected {words:?}: {}", ran.stdout))
+    })
+    .await;
 }
 
 async fn strangers_are_refused(here: &Path, by: &str) {

@@ -123,6 +123,9 @@ pub struct Swim {
     round_trip: Duration,
     /// Whether applied updates are gossiped. It is off while merging a large exchange.
     is_disseminating: bool,
+    /// Whether it has announced that it is leaving. Its incarnation then stays, so that no later
+    /// update outranks the announcement.
+    has_left: bool,
 }
 
 impl Swim {
@@ -146,6 +149,7 @@ impl Swim {
             health_score: 0,
             round_trip: Duration::ZERO,
             is_disseminating: true,
+            has_left: false,
             config,
         }
     }
@@ -311,6 +315,9 @@ impl Swim {
 
     /// Replaces this node's description, and gossips it with a higher incarnation.
     pub fn tell_of_self(&mut self, now: Instant, own: Member) {
+        if self.has_left {
+            return;
+        }
         self.own = Arc::new(own);
         self.incarnation.round += 1;
         self.schedule_gossip(now);
@@ -319,6 +326,7 @@ impl Swim {
 
     /// Tells some members that this node is leaving. The others learn it by gossip.
     pub fn leave(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        self.has_left = true;
         self.schedule_gossip(now);
         self.queue.add(self.self_update(Claim::Left));
         self.gossip_to(self.config.news_fanout * 3, effects);

@@ -75,3 +75,15 @@ fn nodes_that_come_up_in_any_order_form_one_cluster() {
         assert!(world.is_whole(), "seed {seed}");
     }
 }
+
+#[test]
+fn a_node_that_runs_on_after_leaving_does_not_refute_its_own_announcement() {
+    let mut world = World::settled(1, 3, network(0.0));
+    world.change(0, Swim::leave);
+    world.run(Duration::from_secs(2));
+    let left = world.processes[0].swim.own().uuid;
+    for process in &world.processes[1..] {
+        let known = process.swim.others().find(|known| known.member.uuid == left);
+        assert_eq!(known.map(|known| known.claim), Some(Claim::Left));
+    }
+}
