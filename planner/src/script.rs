@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
+use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::files::ExportSpec;
 use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
 use rainstorm_core::semantics::Semantics;
 
@@ -165,6 +167,10 @@ pub enum PipelineStep {
     ShowSinks(Vec<String>),
     /// SHOW SOURCES.
     ShowSources,
+    /// Sets for how long a relation keeps its changes.
+    SetHistory(Arc<Definition>, Duration),
+    /// SHOW HISTORY.
+    ShowHistory(Arc<Definition>),
     /// Waits until a shared source has acted on the catalog.
     Source {
         /// The id of the source.
@@ -218,7 +224,7 @@ pub enum ViewAction {
     Remove,
 }
 
-/// The rows and the changes of a materialized view.
+/// The rows and the changes of a materialized view or a table.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Subscription {
@@ -227,8 +233,49 @@ pub struct Subscription {
     /// The files of its served build. If they have a primary key, their first column is the row kind.
     /// The view's columns follow, and then any hidden key.
     pub files: TableOptions,
-    /// The result: `op`, `checkpoint` and the view's columns.
+    /// The result: `op`, `checkpoint` or `timestamp`, and the subscribed columns.
     pub schema: SchemaRef,
+    /// What is sent.
+    #[doc(hidden)]
+    pub options: SubscriptionOptions,
+}
+
+/// The clauses of a SUBSCRIBE.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct SubscriptionOptions {
+    /// WHERE.
+    pub filter: Option<RowFilter>,
+    /// Whether changes are numbered by checkpoints and not by timestamps. Those of several may be summed.
+    pub has_checkpoints: bool,
+    /// Whether the rows precede the changes.
+    pub has_snapshot: bool,
+    /// Whether rows mark a timestamp as complete.
+    pub has_progress: bool,
+    /// The timestamp after which the changes begin, unless that is the present.
+    pub as_of: Option<Timestamp>,
+}
+
+/// The WHERE of a SUBSCRIBE.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct RowFilter {
+    /// The columns over which its expressions are evaluated.
+    pub columns: SchemaRef,
+    /// The condition, which is never NULL.
+    pub condition: Arc<dyn PhysicalExpr>,
+    /// The keys of all rows that can pass, if they are known.
+    pub keys: Option<WantedKeys>,
+}
+
+/// An expression, and the values that it has for the rows that a filter can pass.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct WantedKeys {
+    /// The expression.
+    pub key: Arc<dyn PhysicalExpr>,
+    /// The values. Equal values have equal bytes.
+    pub values: ArrayRef,
 }
 
 /// A table that has been defined, but is not yet confirmed.

@@ -46,7 +46,7 @@ impl Cursor {
                     out.warning(&warning)?;
                     out.flush().await?;
                 }
-                Output::Rows(_) => {}
+                Output::Rows(_) | Output::Complete(_) => {}
             }
         }
         Ok(Opened::Finished { rows_written: execution.rows_written() })
@@ -118,7 +118,7 @@ impl Cursor {
             match output? {
                 Some(Output::Rows(rows)) => self.unsent = Some(rows),
                 Some(Output::Warning(warning)) => out.warning(&warning)?,
-                Some(Output::Columns(_)) => {}
+                Some(Output::Columns(_) | Output::Complete(_)) => {}
                 None => return Ok(None),
             }
         }

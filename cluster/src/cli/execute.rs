@@ -340,6 +340,7 @@ impl ResultView {
                 }
             }
             Event::RowsFinished(_) => self.finish_rows()?,
+            Event::Complete(_) => {}
             Event::Progress(progress) => {
                 self.progress.show(&progress);
                 self.reports.retain(|report| report.job_id != progress.job_id);

@@ -20,6 +20,7 @@ pub struct Follower {
     number: u64,
     changed: watch::Receiver<Timestamp>,
     checkpoint: Option<u64>,
+    frontier: Timestamp,
 }
 
 impl Timeline {
@@ -36,7 +37,7 @@ impl Timeline {
         let handle = self.load(relation).await?;
         let followed = self.change(|shared| {
             let snapshot = shared.state.relations.get(&handle.url)?.snapshot(Timestamp::MAX)?;
-            let position = Position { changed: snapshot.changed, is_eager };
+            let position = Position { changed: snapshot.changed, is_eager, is_exact: false };
             Some((snapshot, Follower::at(self, shared, &handle.url, position)?))
         });
         followed.ok_or_else(|| dropped(&handle.url))
@@ -56,6 +57,8 @@ impl Follower {
         relation.followers.insert(number, position);
         let checkpoint = relation.stored.checkpoint.as_ref().map(|it| it.number);
         let changed = relation.handle.changed.subscribe();
+        let is_current = position.changed >= relation.stored.changed;
+        let frontier = shared.state.schedule.frontier(relation.id).filter(|_| is_current);
         count_subscribers(shared, url);
         Some(Self {
             timeline: Arc::clone(timeline),
@@ -63,7 +66,17 @@ impl Follower {
             number,
             changed,
             checkpoint,
+            frontier: frontier.unwrap_or_default().max(position.changed),
         })
+    }
+
+    /// Makes the timeline keep the changes of each timestamp apart for it.
+    pub fn keep_apart(&self) {
+        let mut shared = self.timeline.shared();
+        let relation = shared.state.relations.get_mut(&self.url);
+        if let Some(position) = relation.and_then(|it| it.followers.get_mut(&self.number)) {
+            position.is_exact = true;
+        }
     }
 
     /// Takes the changes up to a timestamp that it has not taken yet, oldest first. Returns `None` if
@@ -72,16 +85,29 @@ impl Follower {
     /// # Errors
     /// `Invalid` if the relation has been dropped.
     pub fn take(&mut self, until: Timestamp) -> Result<Option<Vec<Arc<Change>>>> {
-        self.timeline.with(&self.url, |relation| {
-            let (stored, position) = (&relation.stored, relation.followers.get_mut(&self.number)?);
-            let changes: Vec<_> = stored.between(position.changed, until).cloned().collect();
-            stored.can_follow(position.changed).then(|| {
-                position.changed = changes.last().map_or(position.changed, |change| change.at);
-                let checkpoint = stored.checkpoint.as_ref().filter(|it| it.at <= until);
-                self.checkpoint = checkpoint.map(|it| it.number);
-                changes
-            })
-        })
+        let state = &mut self.timeline.shared().state;
+        let relation = state.relations.get_mut(&self.url).ok_or_else(|| dropped(&self.url))?;
+        let stored = &relation.stored;
+        let Some(position) = relation.followers.get_mut(&self.number) else { return Ok(None) };
+        let changes: Vec<_> = stored.between(position.changed, until).cloned().collect();
+        // A follower that resumes may begin among the steps of a merged change.
+        let is_among_steps = position.is_exact
+            && position.changed >= stored.lost_until
+            && changes.first().is_some_and(|first| !first.steps.is_empty());
+        if !stored.can_follow(position.changed) && !is_among_steps {
+            return Ok(None);
+        }
+        position.changed = changes.last().map_or(position.changed, |change| change.at);
+        let checkpoint = stored.checkpoint.as_ref().filter(|it| it.at <= until);
+        self.checkpoint = checkpoint.map(|it| it.number);
+        let frontier = state.schedule.frontier(relation.id).unwrap_or_default().min(until);
+        self.frontier = self.frontier.max(frontier).max(position.changed);
+        Ok(Some(changes))
+    }
+
+    /// Returns the timestamp up to which it has taken every change that the relation will ever have.
+    pub fn frontier(&self) -> Timestamp {
+        self.frontier
     }
 
     /// Returns the number of a view's checkpoint that has exactly the changes taken so far, if it is

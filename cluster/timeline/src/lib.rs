@@ -6,7 +6,7 @@
 //! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
 //! - `caching`: reads relations through the keyed store, and keeps that current
 //! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
-//! - `succession`, `follow`: replace a relation by another, and follow its changes
+//! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
 //! - `keyed`: the keyed store, a cache of rows
@@ -18,6 +18,7 @@
 mod caching;
 mod files;
 mod follow;
+mod history;
 mod keyed;
 mod log;
 mod maintenance;
@@ -40,6 +41,7 @@ pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 
 pub use self::caching::{Probe, stored_bytes, with_uncommitted};
 pub use self::follow::Follower;
+pub use self::history::HistoryStatus;
 pub use self::mirrors::MirrorWrite;
 pub use self::opener::Opener;
 pub use self::read::{Behind, Moment};

@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 
 use crate::state::record::{Record, Summary};
 
-pub(crate) const FORMAT: Format = Format::new("timeline", 2);
+pub(crate) const FORMAT: Format = Format::new("timeline", 3);
 const DIRECTORY: &str = "catalog/_timeline";
 /// How many records are read at once.
 const READS_AT_ONCE: usize = 64;

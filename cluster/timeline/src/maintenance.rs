@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use crate::files::Alone;
 use crate::state::State;
 use crate::state::record::Entry;
-use crate::state::relation::{Handle, Relation};
+use crate::state::relation::{Handle, Relation, Run};
 use crate::timeline::{Timeline, on_thread};
 
 /// The shortest time between two rounds, and that while something is waiting to become due.
@@ -181,10 +181,10 @@ impl Timeline {
         let _files = handle.files.lock().await;
         let runs = self.shared().state.mergeable_runs(&handle.url);
         for run in runs {
-            let (context, changes) = (self.context.clone(), run.clone());
+            let (context, Run { changes, is_kept_apart }) = (self.context.clone(), run.clone());
             let relation = self.with(&handle.url, |it| Arc::clone(&it.stored.definition))?;
             let parts = on_thread(async move {
-                let mut writer = PartWriter::new(&relation, &context);
+                let mut writer = PartWriter::new(&relation, &context).keeping_all(is_kept_apart);
                 for part in changes.iter().flat_map(|change| &change.parts) {
                     let mut rows = part.read(&relation.schema, &context);
                     while let Some(batch) = rows.try_next().await? {
@@ -350,7 +350,7 @@ fn work_of(
         let is_quiet = is_cheap && now >= notes.changed.1 + QUIET;
         let is_large = unstored.files >= FLUSH_FILES
             || unstored.bytes >= FLUSH_BYTES
-            || notes.unmerged >= 8 * parts_max;
+            || notes.unmerged >= 8 * parts_max && relation.unstored().nth(parts_max).is_some();
         if notes.is_followed || is_large || !is_view && (is_quiet || now >= since + AGE) {
             return Some(Work::Flush);
         }
@@ -421,7 +421,7 @@ mod tests {
     fn a_subscriber_that_takes_nothing_loses_its_changes() {
         let table = definition("t");
         let mut state = flushed(&table, STOPPED_BYTES + 1);
-        let position = Position { changed: Timestamp::default(), is_eager: true };
+        let position = Position { changed: Timestamp::default(), is_eager: true, is_exact: false };
         state.register(&table).followers.insert(1, position);
         let until = state.schedule.now();
         assert!(work(&mut state, &mut BTreeMap::new(), 1) == Some(Work::Lose(until)));

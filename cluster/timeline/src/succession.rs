@@ -45,7 +45,7 @@ impl Timeline {
                 Some(current.stored.predecessor_at(at).map_or(&current.handle.url, |it| &it.url))
             });
             let urls: Vec<_> = urls.cloned().collect();
-            let position = Position { changed: at, is_eager: true };
+            let position = Position { changed: at, is_eager: true, is_exact: false };
             let inputs = urls.iter().filter_map(|url| Follower::at(self, shared, url, position));
             Some(HeldView { checkpoint, rows, _inputs: inputs.collect() })
         });
@@ -58,17 +58,20 @@ impl Timeline {
     /// # Errors
     /// If the record cannot be stored.
     pub async fn succeed(&self, predecessor: &str, successor: &str) -> Result<()> {
-        let earlier = {
+        let (earlier, history) = {
             let state = &self.shared().state;
             let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
             let Some((old, new)) = owned(predecessor).zip(owned(successor)) else { return Ok(()) };
             if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
                 return Ok(());
             }
-            needed_predecessors(state, old)
+            (needed_predecessors(state, old), old.stored.history)
         };
         let succeed = Entry::Succeed { predecessor: predecessor.to_owned(), earlier };
-        let entries = vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
+        let mut entries =
+            vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
+        let history = history.map(|it| Entry::History { length_ms: it.length_ms });
+        entries.extend(history.map(|entry| (successor.to_owned(), entry)));
         self.commit(entries, ()).await.map(drop)
     }
 

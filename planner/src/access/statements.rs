@@ -238,7 +238,13 @@ impl Rights<'_> {
             }
             PipelineCommand::Configure(view, _)
             | PipelineCommand::SuspendSink(view, _)
+            | PipelineCommand::SetHistory(view, _)
             | PipelineCommand::DropSink(view) => self.check_owns(&view.name),
+            PipelineCommand::Subscribe(subscribe) => {
+                self.check_privilege(&subscribe.relation, Privilege::Select)?;
+                check_tables(&subscribe.filter)
+            }
+            PipelineCommand::ShowHistory(name) => self.check_privilege(name, Privilege::Select),
             PipelineCommand::CreateSink(create) => {
                 self.check_creator()?;
                 self.check_owns(&create.name)?;

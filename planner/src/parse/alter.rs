@@ -24,6 +24,9 @@ impl StatementParser<'_> {
         if let Some(statement) = self.parse_move(&table, None)? {
             return Ok(statement);
         }
+        if let Some(statement) = self.parse_history(&table)? {
+            return Ok(statement);
+        }
         if let Some(clause) = self.parse_maintenance()? {
             return Ok(maintain(table, clause));
         }

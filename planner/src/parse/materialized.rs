@@ -137,7 +137,7 @@ impl StatementParser<'_> {
             let _ = self.parser.consume_token(&Token::Eq);
             ViewSetting::Parallelism(self.parser.parse_literal_uint()?)
         } else {
-            let expected = "FRESHNESS, PARALLELISM or SCHEMA";
+            let expected = "FRESHNESS, HISTORY, PARALLELISM or SCHEMA";
             return Ok(self.parser.expected(expected, self.parser.peek_token())?);
         };
         Ok(Some(PipelineCommand::Configure(view, setting)))
@@ -171,6 +171,9 @@ impl StatementParser<'_> {
     pub(super) fn parse_alter_materialized(&mut self) -> Result<Statement, SqlError> {
         let view = self.parse_view_name()?;
         if let Some(statement) = self.parse_move(&view, Some("materialized view"))? {
+            return Ok(statement);
+        }
+        if let Some(statement) = self.parse_history(&view)? {
             return Ok(statement);
         }
         if let Some(command) = self.parse_view_change(&view)? {
@@ -217,10 +220,5 @@ impl StatementParser<'_> {
 
     pub(super) fn flush() -> Statement {
         statement(ViewCommand::Flush)
-    }
-
-    pub(super) fn parse_subscribe(&mut self) -> Result<Statement, SqlError> {
-        self.accept("TO");
-        Ok(statement(ViewCommand::Subscribe(self.parse_name()?)))
     }
 }

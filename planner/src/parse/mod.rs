@@ -36,6 +36,7 @@ pub(crate) mod snippet;
 mod source;
 mod split;
 mod strings;
+mod subscribe;
 mod table;
 mod table_argument;
 mod template;
@@ -168,6 +169,7 @@ fn parse_tokens(
         tokens.extend(tokens::in_postgres(rest));
     }
     let hints = hint::parse(source, comments)?;
+    let as_of = subscribe::take_as_of(&mut tokens)?;
     let keeps_state = materialized::take_keep_state(&mut tokens);
     let end = if keeps_state { span_of(&tokens).end } else { span.end };
     let parse = |tokens| {
@@ -196,7 +198,7 @@ fn parse_tokens(
         each_name(&mut statement, &mut |_, _| ());
     }
     hint::attach(&mut statement, hints, &tokens)?;
-    Ok(ParsedStatement { statement, span })
+    Ok(ParsedStatement { statement, span, as_of })
 }
 
 /// Gives an error without a position that of the literal which it quotes, or else of its statement.

@@ -101,6 +101,8 @@ impl StatementParser<'_> {
         let (is_source, is_sink) = (is_second("SOURCE"), is_second("SINK"));
         let command = if self.accept("DIFF") {
             PipelineCommand::Diff(self.parse_name()?)
+        } else if self.accept("HISTORY") {
+            PipelineCommand::ShowHistory(self.parse_name()?)
         } else if self.accept("SINKS") {
             PipelineCommand::ShowSinks
         } else if self.accept("SOURCES") {

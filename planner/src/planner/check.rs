@@ -98,7 +98,7 @@ impl Checker<'_> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
-        let ParsedStatement { statement, span } = parsed;
+        let ParsedStatement { statement, span, .. } = parsed;
         if let Statement::Insert(inserts) = statement
             && !self.planner.needs_write(statement)
         {

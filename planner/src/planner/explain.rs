@@ -34,7 +34,7 @@ impl ScriptPlanner<'_> {
         by: &NameFilter,
         span: Span,
     ) -> Result<(), SqlErrors> {
-        self.statement(&ParsedStatement { statement: listing.clone(), span })?;
+        self.statement(&ParsedStatement { statement: listing.clone(), span, as_of: None })?;
         if let Some(TimedStep { step: Step::Rows(rows), .. }) = self.steps.last_mut() {
             *rows = show::filtered(rows, by).map_err(|error| {
                 SqlError::at(SqlErrorCode::InvalidStatement, span, format!("invalid LIKE: {error}"))
@@ -52,7 +52,8 @@ impl ScriptPlanner<'_> {
         }
         self.flush()?;
         self.needs_jobs = true;
-        let planned = self.statement(&ParsedStatement { statement: statement.clone(), span });
+        let planned =
+            self.statement(&ParsedStatement { statement: statement.clone(), span, as_of: None });
         self.needs_jobs = false;
         planned?;
         self.flush()?;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
 use rainstorm_core::wording::describe_ms;
@@ -16,10 +15,12 @@ use crate::catalog::{MaterializedView, Relation, RelationKind, TableDefinition};
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
-use crate::script::{CreatedTable, JobPlan, Step, Subscription, ViewAction, ViewStep};
+use crate::script::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
 use crate::session::Session;
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{CreateView, Drop, ObjectKind, TableName, ViewAlteration, ViewCommand};
+use crate::statement::{
+    CreateView, Drop, ObjectKind, Subscribe, TableName, ViewAlteration, ViewCommand,
+};
 use crate::{parse, show};
 
 pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
@@ -50,7 +51,9 @@ impl ScriptPlanner<'_> {
                 self.show_views();
                 Ok(())
             }
-            ViewCommand::Subscribe(name) => self.subscribe(name),
+            ViewCommand::Subscribe(name) => {
+                self.subscribe(&Subscribe::to(name.clone()), None, true)
+            }
             ViewCommand::Pipeline(command) => self.pipeline_command(command),
             ViewCommand::Index(command) => self.index_command(command),
             ViewCommand::Flush => {
@@ -304,24 +307,6 @@ impl ScriptPlanner<'_> {
         };
         let rows = self.session.relation_names().into_iter().filter_map(row);
         self.push(Step::Rows(show::text_rows(["name", "freshness", "query"], rows)));
-    }
-
-    fn subscribe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
-        let MaterializedView { table: view, record, .. } = self.materialized(name, false)?;
-        if record.served.is_none() {
-            let message = format!("materialized view '{}' has not been populated yet", view.name);
-            return Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into());
-        }
-        let own = [("op", DataType::Utf8View), ("checkpoint", DataType::Int64)];
-        let own = own.map(|(name, data_type)| Field::new(name, data_type, false));
-        let fields = own.into_iter().chain(view.columns.iter().map(crate::catalog::Column::field));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        self.push(Step::Subscribe(Box::new(Subscription {
-            files: view.served_files(),
-            view,
-            schema,
-        })));
-        Ok(())
     }
 }
 

@@ -17,6 +17,7 @@ mod replace;
 mod schemas;
 mod sinks;
 mod sources;
+mod subscriptions;
 mod tables;
 mod transactions;
 mod writes;
@@ -286,6 +287,7 @@ impl<'a> ScriptPlanner<'a> {
 
     fn dispatch(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         match &parsed.statement {
+            statement if let Some(at) = &parsed.as_of => self.as_of(statement, at, parsed.span),
             Statement::CreateTable(create) if define::is_managed(create) => {
                 self.create_managed(create)
             }

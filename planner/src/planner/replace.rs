@@ -84,6 +84,7 @@ impl ScriptPlanner<'_> {
             PipelineCommand::Apply(name)
             | PipelineCommand::Configure(name, _)
             | PipelineCommand::SuspendSink(name, _)
+            | PipelineCommand::SetHistory(name, _)
             | PipelineCommand::DropSink(name)
                 if name.if_exists && !define::is_own(&self.session, &name.name.value) =>
             {
@@ -103,6 +104,9 @@ impl ScriptPlanner<'_> {
                 self.drop_cascading(&Relation::Table(sink.table));
                 Ok(())
             }
+            PipelineCommand::Subscribe(subscribe) => self.subscribe(subscribe, None, false),
+            PipelineCommand::SetHistory(name, length) => self.set_history(&name.name, *length),
+            PipelineCommand::ShowHistory(name) => self.show_history(name),
             PipelineCommand::ShowSinks => {
                 self.show_sinks();
                 Ok(())

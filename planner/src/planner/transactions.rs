@@ -43,6 +43,8 @@ impl<'a> Effect<'a> {
             Statement::Materialized(command) => match &**command {
                 ViewCommand::Pipeline(command) => match **command {
                     PipelineCommand::Diff(_)
+                    | PipelineCommand::Subscribe(_)
+                    | PipelineCommand::ShowHistory(_)
                     | PipelineCommand::ShowSinks
                     | PipelineCommand::ShowSources
                     | PipelineCommand::Source(_, SourceCommand::ShowCreate) => Self::None,

@@ -11,6 +11,7 @@ mod maintenance;
 mod mode;
 mod output;
 mod recent;
+mod subscription;
 mod system;
 mod time_predicates;
 mod write;
@@ -33,6 +34,7 @@ pub(crate) use self::labels::{label_step, labelled};
 pub(crate) use self::maintenance::plan_maintenance;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
+pub(crate) use self::subscription::{bind_row_filter, timestamp_of};
 pub(crate) use self::system::functions;
 pub(crate) use self::write::{
     BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query, written_table,

@@ -42,6 +42,7 @@ pub(super) const NAME: &str = "pipeline.name";
 pub(super) const READ_CONSISTENCY: &str = "read.consistency";
 pub(super) const READ_MIN_TIMESTAMP: &str = "read.min-timestamp";
 pub(super) const READ_ON_TIMEOUT: &str = "read.on-timeout";
+pub(super) const READ_RESUME_AFTER: &str = "read.resume-after";
 pub(super) const READ_TIMEOUT: &str = "read.wait-timeout";
 pub(super) const RESTARTS: &str = "restart-strategy.type";
 pub(super) const RATE_FAILURES: &str = "restart-strategy.failure-rate.max-failures-per-interval";
@@ -141,6 +142,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "warn",
         kind: Kind::OneOf(&["warn", "error"]),
         description: "if a view is behind: warn and read the newest rows of each relation, or fail",
+    },
+    Key {
+        name: READ_RESUME_AFTER,
+        default: "0",
+        kind: Kind::Number { min: 0, max: 1 << 53 },
+        description: "timestamp after which SUBSCRIBE resumes, whatever its text says; 0 for none",
     },
     Key {
         name: READ_TIMEOUT,

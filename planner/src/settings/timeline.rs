@@ -5,11 +5,13 @@ use std::time::Duration;
 use rainstorm_core::connector::timeline::Timestamp;
 
 use super::Settings;
-use super::keys::{READ_CONSISTENCY, READ_MIN_TIMESTAMP, READ_ON_TIMEOUT, READ_TIMEOUT};
+use super::keys::{
+    READ_CONSISTENCY, READ_MIN_TIMESTAMP, READ_ON_TIMEOUT, READ_RESUME_AFTER, READ_TIMEOUT,
+};
 
-/// The keys of [`ReadSettings`].
-pub(super) const READ_KEYS: [&str; 4] =
-    [READ_CONSISTENCY, READ_MIN_TIMESTAMP, READ_ON_TIMEOUT, READ_TIMEOUT];
+/// The keys of the settings `read.*`.
+pub(super) const READ_KEYS: [&str; 5] =
+    [READ_CONSISTENCY, READ_MIN_TIMESTAMP, READ_ON_TIMEOUT, READ_RESUME_AFTER, READ_TIMEOUT];
 
 /// How far the steps of a script may rely on the leader's timeline.
 #[doc(hidden)]
@@ -39,6 +41,8 @@ pub struct ReadSettings {
     pub timeout: Duration,
     /// Whether it fails if a view is still behind.
     pub fails_if_behind: bool,
+    /// The earlier timestamp at which it reads.
+    pub as_of: Option<Timestamp>,
 }
 
 impl Settings {
@@ -62,6 +66,12 @@ impl Settings {
             min_timestamp: Timestamp(self.value(READ_MIN_TIMESTAMP).parse().unwrap_or(0)),
             timeout: self.duration(READ_TIMEOUT).unwrap_or_default(),
             fails_if_behind: self.value(READ_ON_TIMEOUT).eq_ignore_ascii_case("error"),
+            as_of: None,
         }
+    }
+
+    /// Returns the timestamp after which every SUBSCRIBE resumes, if one is set.
+    pub(crate) fn resume_after(&self) -> Option<Timestamp> {
+        self.value(READ_RESUME_AFTER).parse().ok().filter(|at| *at > 0).map(Timestamp)
     }
 }

@@ -20,7 +20,7 @@ pub(crate) use self::like::{LikeFeature, LikeStrategy};
 pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
 pub(crate) use self::pipeline::{
-    CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, ViewSetting,
+    CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, Subscribe, ViewSetting,
 };
 #[doc(hidden)]
 pub use self::privilege::Privilege;
@@ -457,4 +457,7 @@ pub struct ParsedStatement {
     pub statement: Statement,
     /// The span from its first token to its last.
     pub span: Span,
+    /// The expression of the AS OF that ends a query or a SUBSCRIBE.
+    #[doc(hidden)]
+    pub as_of: Option<Box<Expr>>,
 }

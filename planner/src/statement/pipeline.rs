@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Expr, Ident};
 
 use super::{CreateMode, CreateView, Statement, TableName, TableOption, ViewCommand};
 
@@ -31,6 +31,40 @@ pub enum PipelineCommand {
     Source(TableName, SourceCommand),
     /// SHOW SOURCES.
     ShowSources,
+    /// SUBSCRIBE with columns, a WHERE or options.
+    Subscribe(Subscribe),
+    /// ALTER … SET HISTORY, or with zero RESET HISTORY.
+    SetHistory(TableName, Duration),
+    /// SHOW HISTORY.
+    ShowHistory(Ident),
+}
+
+/// SUBSCRIBE.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct Subscribe {
+    /// The table or the materialized view.
+    pub relation: Ident,
+    /// The columns, or none for all.
+    pub columns: Vec<Ident>,
+    /// WHERE.
+    pub filter: Option<Expr>,
+    /// The option SNAPSHOT.
+    pub has_snapshot: Option<bool>,
+    /// The option PROGRESS.
+    pub has_progress: bool,
+}
+
+impl Subscribe {
+    pub(crate) fn to(relation: Ident) -> Self {
+        Self {
+            relation,
+            columns: Vec::new(),
+            filter: None,
+            has_snapshot: None,
+            has_progress: false,
+        }
+    }
 }
 
 /// CREATE OR REPLACE MATERIALIZED VIEW, ALTER MATERIALIZED VIEW … AS, or the creation of a draft.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
-use rainstorm_jobs::record::JobRecords;
+use rainstorm_jobs::record::{JobRecord, JobRecords};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_planner::passwords::Passwords;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::user::Role;
 use rainstorm_proto::client::client_client::ClientClient;
@@ -105,6 +106,7 @@ pub(super) async fn describe(
     let restarts = job.restart_causes.iter().rev().zip(times);
     let mut all = summary(&job);
     all["now_ms"] = api.clock.now_ms().into();
+    all["sql"] = api.job_sql(&principal, &job).await?.into();
     all["generation"] = job.generation.into();
     all["attempt"] = job.attempt.into();
     all["stages"] = job.stages.iter().map(|it| stage(it, &job)).collect();
@@ -148,10 +150,7 @@ pub(super) async fn savepoint(
 ) -> Result<(StatusCode, Json)> {
     principal.require(Role::Writer)?;
     let job = api.job(&id).await?;
-    if principal.role != Role::Admin
-        && JobRecords::new(&api.files).read(&job.name).await?.owner()
-            != principal.identity.as_ref().map(|it| it.id.as_str())
-    {
+    if !may_manage(&principal, &JobRecords::new(&api.files).read(&job.name).await?) {
         let message = format!("permission denied: the user does not own job {}", job.name);
         return Err(ApiError::new(Code::PermissionDenied, message));
     }
@@ -161,7 +160,20 @@ pub(super) async fn savepoint(
     Ok((StatusCode::CREATED, Json(json!({ "path": saved.path }))))
 }
 
+fn may_manage(principal: &Principal, record: &JobRecord) -> bool {
+    principal.role == Role::Admin
+        || record.owner() == principal.identity.as_ref().map(|it| it.id.as_str())
+}
+
 impl Api {
+    /// Returns the script of a submitted job without its passwords, if the user may see it.
+    async fn job_sql(&self, principal: &Principal, job: &Job) -> Result<Option<String>> {
+        let record = JobRecords::new(&self.files).read(&job.name).await?;
+        let is_own = may_manage(principal, &record) && record.jobs.contains_key(&job.id);
+        let submission = record.submission.filter(|_| is_own);
+        Ok(submission.map(|it| Passwords::find(&it.request.text).masked()))
+    }
+
     async fn jobs(&self, request: ListJobsRequest) -> Result<Vec<Job>> {
         let call = self.leaders.call(async |leader| {
             let mut client = ClientClient::new(leader).max_decoding_message_size(MAX_MESSAGE_BYTES);
@@ -219,6 +231,20 @@ fn stage(stage: &Stage, job: &Job) -> Value {
         "idle_ms": time(|it| it.idle_ns),
         "back_pressured_ms": time(|it| it.back_pressured_ns),
         "operators": operators.collect::<Vec<_>>(),
+        "subtasks": tasks.iter().map(|task| subtask(task)).collect::<Vec<_>>(),
+    })
+}
+
+fn subtask(task: &TaskMeasures) -> Value {
+    json!({
+        "index": task.subtask,
+        "node": task.node,
+        "rows_in": task.rows_in,
+        "rows_out": task.rows_out,
+        "busy_ms": milliseconds(task.busy_ns),
+        "idle_ms": milliseconds(task.idle_ns),
+        "back_pressured_ms": milliseconds(task.back_pressured_ns),
+        "state_bytes": task.operators.iter().map(|it| it.state_bytes + it.spilled_bytes).sum::<u64>(),
     })
 }
 

@@ -14,6 +14,7 @@ mod jobs;
 mod logs;
 mod parameters;
 mod request;
+mod resume;
 mod rows;
 mod statements;
 

@@ -25,6 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::encode::{ArrowStream, csv, json_columns, json_rows};
 use super::parameters::values_of;
 use super::request::{Buffer, JsonBody, MinTimestamp, Query};
+use super::resume::{ResumableRows, resume};
 use super::{Api, TIMEOUT};
 use crate::error::{ApiError, Code, Result};
 use crate::login::Principal;
@@ -87,6 +88,7 @@ struct Running {
     /// The timestamp of their last write.
     timestamp: Option<u64>,
     session: Session,
+    is_subscription: bool,
 }
 
 impl Running {
@@ -102,8 +104,19 @@ impl Running {
             return Err(ApiError::new(Code::StatementFailed, message));
         }
         let (execution, messages, warnings) = (Execution::default(), Vec::new(), Vec::new());
-        let mut running =
-            Self { sql, as_strings, execution, messages, warnings, timestamp: None, session };
+        let first_word = statements.last().and_then(|last| last.tokens().next());
+        let is_subscription =
+            first_word.is_some_and(|it| it.to_string().eq_ignore_ascii_case("SUBSCRIBE"));
+        let mut running = Self {
+            sql,
+            as_strings,
+            execution,
+            messages,
+            warnings,
+            timestamp: None,
+            session,
+            is_subscription,
+        };
         for (key, value) in &settings {
             running.session.set(key, Some(value)).await?;
         }
@@ -273,10 +286,12 @@ async fn write_json(
 pub(super) async fn follow(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
-    JsonBody(request): JsonBody<Statements>,
+    headers: HeaderMap,
+    JsonBody(mut request): JsonBody<Statements>,
 ) -> Result<Response> {
     // A malformed request is refused by its status, not by an event.
     values_of(&request.parameters)?;
+    resume(&headers, &mut request.settings)?;
     let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
     let session = api.session(&principal);
     tokio::spawn(async move {
@@ -312,6 +327,7 @@ async fn send_answer(
     events: &mpsc::Sender<String>,
 ) -> Result<Option<u64>> {
     let mut running = Running::start(session, request).await?;
+    let mut changes = ResumableRows::default();
     loop {
         let output = running.next().await?;
         let notes = [("message", &mut running.messages), ("warning", &mut running.warnings)];
@@ -324,8 +340,14 @@ async fn send_answer(
                 text += &event("columns", &announcement(columns, &running.execution).to_string());
             }
             Some(Output::Rows(rows)) if rows.num_rows() > 0 => {
-                text += &event("rows", &format!("[{}]", json_rows(rows, running.as_strings)?));
+                let rows = json_rows(rows, running.as_strings)?;
+                text += &if running.is_subscription {
+                    changes.add(&rows)
+                } else {
+                    event("rows", &format!("[{rows}]"))
+                };
             }
+            Some(Output::Complete(at)) => text += &changes.complete(*at),
             _ => {}
         }
         if (!text.is_empty() && events.send(text).await.is_err()) || output.is_none() {

@@ -83,7 +83,10 @@ impl Swim {
             let reason =
                 format!("a node at {address} is using its data directory, or a copy of it");
             effects.push(Effect::Stop(reason));
-        } else if update.claim != Claim::Alive && update.incarnation >= self.incarnation && !self.has_left {
+        } else if update.claim != Claim::Alive
+            && update.incarnation >= self.incarnation
+            && !self.has_left
+        {
             self.incarnation.round = round + 1;
             self.schedule_gossip(now);
             self.queue.add(self.self_update(Claim::Alive));

@@ -101,6 +101,11 @@ families! {
             "Gossip packets dropped as malformed, forged or from another cluster",
         LOGS_DROPPED_LINES = "logs_dropped_lines_total":
             "Log lines dropped because the log queue was full",
+        PROCESS_CPU = "process_cpu_seconds_total": "CPU time of this process; only on Linux",
+        PROCESS_CPUS = "process_cpus": "CPUs that this process may use",
+        PROCESS_RESIDENT = "process_resident_memory_bytes": "Resident memory of this process; only on Linux",
+        MEMORY_HELD = "memory_held_bytes": "Memory that jobs and queries hold on this node",
+        MEMORY_LIMIT = "memory_limit_bytes": "Limit on the memory that jobs and queries hold on this node",
         SDFS_CHUNKS = "sdfs_chunks": "Chunks stored on this node",
         SDFS_STORED_BYTES = "sdfs_stored_bytes": "Size of the chunks stored on this node",
         SDFS_AVAILABLE_BYTES = "sdfs_available_bytes": "Free space on the disk of this node",

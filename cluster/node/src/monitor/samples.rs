@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::memory::ProcessBudget;
 use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
@@ -57,6 +58,7 @@ impl Monitor {
         let mut samples = Vec::new();
         let all = &mut Labelled(&mut samples, Labels::new());
         self.sample_node(all);
+        sample_process(all);
         self.sample_storage(all).await;
         if let Some(master) = self.leader() {
             sample_jobs(&master.jobs(), all);
@@ -111,6 +113,26 @@ impl Monitor {
             all.count(&families::RAFT_LAST_INDEX, progress.last);
         }
     }
+}
+
+fn sample_process(all: &mut Labelled<'_>) {
+    /// Linux reports CPU time in hundredths of a second.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let read = |name| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
+    // The times in user and in kernel mode are the fields 14 and 15. The second field is a name.
+    if let Some((_, fields)) = read("stat").rsplit_once(')') {
+        let ticks = fields.split_whitespace().skip(11).take(2).flat_map(str::parse::<f64>);
+        all.add(&families::PROCESS_CPU, ticks.sum::<f64>() / TICKS_PER_SECOND);
+    }
+    let kibibytes =
+        |line: &str| line.strip_prefix("VmRSS:")?.strip_suffix("kB")?.trim().parse::<u64>().ok();
+    if let Some(kibibytes) = read("status").lines().find_map(kibibytes) {
+        all.count(&families::PROCESS_RESIDENT, kibibytes << 10);
+    }
+    let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    all.count(&families::PROCESS_CPUS, cpus as u64);
+    all.count(&families::MEMORY_HELD, ProcessBudget::global().held_bytes() as u64);
+    all.count(&families::MEMORY_LIMIT, ProcessBudget::global().limit_bytes() as u64);
 }
 
 fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {

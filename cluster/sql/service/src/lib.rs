@@ -13,7 +13,7 @@
 //! - `small_views`: which views run with one task per operator
 //! - `ingest`: stores the rows that are posted to `http` tables
 //! - `upgrade`: what only a cluster with nodes or data of release 0.2 needs
-//! - `subscription`: sends the rows and the changes of a view
+//! - `subscription`: sends the rows and the changes of a table or a view
 //! - `key_order`: sorts small results by their key
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions

@@ -73,6 +73,7 @@ impl Master {
             sequences: Arc::default(),
             transactions: script::transaction::Transactions::default(),
             floors: Floors::default(),
+            routers: crate::subscription::Routers::default(),
             stopped_followers: StoppedFollowers::default(),
             purging: tokio::sync::Mutex::default(),
             batch: BatchQueries::new(&statements),

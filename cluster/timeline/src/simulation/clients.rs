@@ -209,7 +209,9 @@ impl Simulation {
     fn subscribe(&mut self, index: usize) {
         let relation = self.relation_mut(index);
         let (id, snapshot) = (relation.id, relation.snapshot(Timestamp::MAX).unwrap());
-        relation.followers.insert(0, Position { changed: snapshot.changed, is_eager: true });
+        relation
+            .followers
+            .insert(0, Position { changed: snapshot.changed, is_eager: true, is_exact: false });
         self.clients.subscribers.insert(index, self.directories[index].read(&snapshot));
         self.change().schedule.set_subscribers(id, 1);
     }

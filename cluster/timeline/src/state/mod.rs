@@ -14,7 +14,7 @@ use rainstorm_engine::connector::filesystem::managed::{Change, Part};
 use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
 
 use self::record::{Entry, Record, Stored, Summary};
-use self::relation::Relation;
+use self::relation::{Relation, Run};
 use crate::schedule::{Outcome, RelationId, Schedule, ViewShape};
 
 /// All relations of the timeline.
@@ -118,7 +118,7 @@ impl State {
             (stored.definition.url().to_owned(), self.schedule.add_table(stored.changed));
         self.schedule.restore_bounds(id, stored.since(), stored.ended);
         self.urls.insert(id, url.clone());
-        self.relations.insert(url, Relation::new(id, stored, is_recorded));
+        self.relations.insert(url, Relation::new(id, stored, is_recorded, self.schedule.now()));
     }
 
     /// Returns a relation, which is added as a table if it is new.
@@ -239,6 +239,7 @@ impl State {
             }
             Entry::End => self.schedule.end(id, at),
             Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
+            Entry::History { .. } => relation.is_history_full = false,
             Entry::Define { .. } | Entry::Drop => {}
         }
         if may_break_views {
@@ -296,9 +297,11 @@ impl State {
         views.filter_map(position).collect()
     }
 
-    /// Returns whether a view, a subscriber or a cache follows a relation.
+    /// Returns whether a view, a subscriber, a cache or its history follows a relation.
     pub(crate) fn is_followed(&self, relation: &Relation) -> bool {
-        !relation.followers.is_empty() || self.schedule.dependents(relation.id).next().is_some()
+        !relation.followers.is_empty()
+            || relation.stored.history.is_some()
+            || self.schedule.dependents(relation.id).next().is_some()
     }
 
     /// Drops the history of a relation that nobody needs. Returns the timestamps at which it is still
@@ -312,7 +315,7 @@ impl State {
         let mut positions: BTreeSet<_> = self.readers(id).into_iter().map(|(_, at)| at).collect();
         let held = self.schedule.trim(id);
         if let Some(relation) = self.relations.get_mut(url) {
-            self.garbage.extend(relation.trim(&held, &positions));
+            self.garbage.extend(relation.trim(&held, &positions, self.schedule.now()));
             positions.extend(relation.followed_at().chain(relation.attempts.iter().copied()));
             positions.extend(relation.bases.iter().flat_map(|(from, files)| [*from, files.at]));
         }
@@ -323,13 +326,14 @@ impl State {
     }
 
     /// Trims a relation, and returns the runs of its changes in memory that nobody reads apart.
-    pub(crate) fn mergeable_runs(&mut self, url: &str) -> Vec<Vec<Arc<Change>>> {
+    pub(crate) fn mergeable_runs(&mut self, url: &str) -> Vec<Run> {
         let boundaries = self.trim(url);
         let relation = self.relations.get(url).filter(|it| !it.stored.definition.is_log);
         let relation = relation.filter(|_| self.successor(url).is_none());
         let changes: Vec<_> =
             relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
         let stored_until = relation.and_then(Relation::files).map(|it| it.at).unwrap_or_default();
+        let apart = relation.map_or(Timestamp::MAX, |it| it.kept_apart_after(self.schedule.now()));
         // A former leader may yet store the changes up to any of its timestamps.
         let is_free = |change: &Change| {
             (change.at > self.opened || change.at <= stored_until)
@@ -338,10 +342,12 @@ impl State {
         let runs = changes.chunk_by(|one, next| {
             is_free(one)
                 && is_free(next)
-                && one.is_stored == next.is_stored
+                && (one.is_stored, one.at > apart) == (next.is_stored, next.at > apart)
                 && boundaries.range(one.at..next.at).next().is_none()
         });
-        runs.filter(|run| run.len() > 1).map(<[_]>::to_vec).collect()
+        let run =
+            |run: &[Arc<Change>]| Run { changes: run.to_vec(), is_kept_apart: run[0].at > apart };
+        runs.filter(|run| run.len() > 1).map(run).collect()
     }
 
     /// Returns the ids of relations, and the first timestamp from `floor` on for which all of them have

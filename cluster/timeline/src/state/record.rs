@@ -55,6 +55,8 @@ pub(crate) enum Entry {
     View { spec: ViewSpec, checkpoint: Option<Checkpoint> },
     /// Gives a view another period.
     Period { period_ms: u64 },
+    /// Sets for how long each change is kept apart. Zero keeps none.
+    History { length_ms: u64 },
     /// Commits a checkpoint of a view, with its output.
     Checkpoint {
         /// `None` for the record's timestamp: the view has no managed inputs, or has finished.
@@ -85,6 +87,22 @@ pub(crate) struct Predecessor {
     pub(crate) url: String,
     /// The timestamp of its replacement. A reader from before it has the rows of this relation.
     pub(crate) until: Timestamp,
+}
+
+/// The changes that a relation keeps for `AS OF`.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct History {
+    pub(crate) length_ms: u64,
+    /// It lacks the changes up to this timestamp, whatever its length.
+    pub(crate) since: Timestamp,
+}
+
+impl History {
+    /// Returns the timestamp after which it has every change.
+    pub(crate) fn start(self, now: Timestamp) -> Timestamp {
+        self.since.max(Timestamp(now.0.saturating_sub(self.length_ms.saturating_mul(1000))))
+    }
 }
 
 /// A managed input of a view.
@@ -147,6 +165,8 @@ pub(crate) struct Stored {
     /// The relations that it has replaced, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) predecessors: Vec<Predecessor>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<History>,
 }
 
 impl Stored {
@@ -163,6 +183,7 @@ impl Stored {
             checkpoint: None,
             ended: None,
             predecessors: Vec::new(),
+            history: None,
         }
     }
 
@@ -200,6 +221,10 @@ impl Stored {
             _ if self.ignores(&entry) => {}
             Entry::Period { period_ms } => {
                 self.view.iter_mut().for_each(|view| view.period_ms = period_ms);
+            }
+            Entry::History { length_ms } => {
+                let since = self.history.map_or(at, |history| history.start(at));
+                self.history = (length_ms > 0).then_some(History { length_ms, since });
             }
             Entry::End => {
                 self.ended = Some(at);

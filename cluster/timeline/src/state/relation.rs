@@ -11,6 +11,13 @@ use tokio::sync::{Mutex, RwLock, watch};
 use super::record::{Entry, Stored};
 use crate::schedule::RelationId;
 
+/// The most bytes that the history of a relation has in memory, and in all.
+const HISTORY_MEMORY_BYTES: u64 = 64 << 20;
+const HISTORY_BYTES: u64 = 1 << 30;
+/// What a change and a step count beyond their rows. Each summary repeats them.
+const CHANGE_BYTES: u64 = 1024;
+const STEP_BYTES: u64 = 128;
+
 /// What the users of a relation share. `writers` is locked before `files`.
 #[derive(Debug)]
 pub(crate) struct Handle {
@@ -34,15 +41,28 @@ pub(crate) struct Position {
     pub(crate) changed: Timestamp,
     /// Whether it waits for changes, so that views tick at once.
     pub(crate) is_eager: bool,
+    /// Whether it takes the changes of each timestamp apart.
+    pub(crate) is_exact: bool,
+}
+
+/// Consecutive changes in memory that may be merged.
+#[derive(Debug, Clone)]
+pub(crate) struct Run {
+    pub(crate) changes: Vec<Arc<Change>>,
+    /// Whether the history or a subscriber needs each of them, so that none may cancel another.
+    pub(crate) is_kept_apart: bool,
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct Relation {
     pub(crate) id: RelationId,
     pub(crate) stored: Stored,
     pub(crate) handle: Arc<Handle>,
     /// Whether the log has its definition.
     pub(crate) is_recorded: bool,
+    /// The timestamp from which on this leader has had it. Jobs may have written its files before.
+    pub(crate) known_since: Timestamp,
     /// Its files from each timestamp on, oldest first. Empty until they have been listed.
     pub(crate) bases: Vec<(Timestamp, Arc<Files>)>,
     /// For an `http` table, the offset after its last row from each timestamp on.
@@ -57,10 +77,17 @@ pub(crate) struct Relation {
     pub(crate) is_suspect: bool,
     /// Whether changes have been written to its files since their last compaction.
     pub(crate) needs_compaction: bool,
+    /// Whether its history has been shortened because of its size.
+    pub(crate) is_history_full: bool,
 }
 
 impl Relation {
-    pub(super) fn new(id: RelationId, stored: Stored, is_recorded: bool) -> Self {
+    pub(super) fn new(
+        id: RelationId,
+        stored: Stored,
+        is_recorded: bool,
+        known_since: Timestamp,
+    ) -> Self {
         let handle = Arc::new(Handle {
             url: stored.definition.url().to_owned(),
             writers: Arc::default(),
@@ -77,6 +104,7 @@ impl Relation {
             stored,
             handle,
             is_recorded,
+            known_since,
             bases,
             ends,
             followers,
@@ -84,6 +112,7 @@ impl Relation {
             attempts: BTreeSet::new(),
             is_suspect: false,
             needs_compaction: false,
+            is_history_full: false,
         }
     }
 
@@ -128,14 +157,16 @@ impl Relation {
     }
 
     /// Replaces a run of its changes by one with these parts, unless the run has been dropped.
-    pub(crate) fn replace(&mut self, run: &[Arc<Change>], parts: Vec<Part>) {
+    pub(crate) fn replace(&mut self, Run { changes: run, is_kept_apart }: &Run, parts: Vec<Part>) {
         let (Some(first), Some(last)) = (run.first(), run.last()) else { return };
         let changes = &mut self.stored.changes;
         let Some(start) = changes.iter().position(|change| Arc::ptr_eq(change, first)) else {
             return;
         };
         let is_update = run.iter().any(|change| change.is_update);
-        let merged = Change { first_at: first.first_at, parts, is_update, ..Change::clone(last) };
+        let steps = run.iter().filter(|_| *is_kept_apart).flat_map(|it| it.each_step()).collect();
+        let merged =
+            Change { first_at: first.first_at, parts, is_update, steps, ..Change::clone(last) };
         changes.drain(start + 1..start + run.len());
         changes[start] = Arc::new(merged);
     }
@@ -180,6 +211,36 @@ impl Relation {
         positions.filter(|changed| *changed >= self.stored.lost_until)
     }
 
+    /// Returns the timestamp after which its history or a subscriber needs each change apart.
+    pub(crate) fn kept_apart_after(&self, now: Timestamp) -> Timestamp {
+        let exact = self.followers.values().filter(|it| it.is_exact).map(|it| it.changed);
+        exact.chain(self.stored.history.map(|it| it.start(now))).min().unwrap_or(Timestamp::MAX)
+    }
+
+    /// Shortens its history to what fits, and returns the timestamp after which that has every change.
+    fn fit_history(&mut self, now: Timestamp) -> Option<Timestamp> {
+        let start = self.stored.history?.start(now);
+        let (mut in_memory, mut bytes) = (0, 0);
+        let mut kept = self.stored.changes.iter().rev().take_while(|change| change.at > start);
+        let too_much = kept.find(|change| {
+            let inline = change.parts.iter().filter(|part| matches!(part, Part::Rows(_)));
+            in_memory += CHANGE_BYTES + STEP_BYTES * change.steps.len() as u64;
+            in_memory += inline.map(Part::bytes).sum::<u64>();
+            bytes += change.parts.iter().map(Part::bytes).sum::<u64>();
+            in_memory > HISTORY_MEMORY_BYTES || bytes > HISTORY_BYTES
+        });
+        let Some(since) = too_much.map(|change| change.at) else { return Some(start) };
+        if !std::mem::replace(&mut self.is_history_full, true) {
+            let table = &self.stored.definition.name;
+            tracing::warn!(
+                table,
+                "the history is shorter than its setting, because it is too large"
+            );
+        }
+        self.stored.history.as_mut()?.since = since;
+        Some(since)
+    }
+
     /// For an `http` table, returns the offset after its last row at a timestamp.
     pub(crate) fn end_row(&self, at: Timestamp) -> u64 {
         self.ends.iter().rfind(|(from, _)| *from <= at).map_or(0, |(_, end)| *end)
@@ -191,7 +252,9 @@ impl Relation {
         &mut self,
         held: &BTreeSet<Timestamp>,
         positions: &BTreeSet<Timestamp>,
+        now: Timestamp,
     ) -> Vec<Arc<Change>> {
+        let history = self.fit_history(now);
         retain_needed(&mut self.bases, held);
         retain_needed(&mut self.ends, held);
         let Some((from, files)) = self.bases.first() else { return Vec::new() };
@@ -200,7 +263,7 @@ impl Relation {
         let views =
             positions.range(self.stored.lost_until..).next().into_iter().chain(held).copied();
         let views = views.filter(|_| !self.stored.definition.is_log);
-        let read = self.followed_at().chain(views).min().unwrap_or(Timestamp::MAX);
+        let read = self.followed_at().chain(views).chain(history).min().unwrap_or(Timestamp::MAX);
         let is_needless = |change: &&Arc<Change>| {
             change.at <= read.min(if change.is_stored { *from } else { files.at })
         };

@@ -159,8 +159,8 @@ async fn refusal(path: Path, body: Option<&'static str>) -> String {
 #[tokio::test]
 async fn a_damaged_or_newer_file_is_refused_and_kept() {
     for path in [record_path(2), record_path(5), "catalog/_timeline/summary".into()] {
-        let newer = refusal(path.clone(), Some(r#"{"version": 3, "other": []}"#)).await;
-        assert!(newer.starts_with("it has version 3 of the format 'timeline'"), "{newer}");
+        let newer = refusal(path.clone(), Some(r#"{"version": 4, "other": []}"#)).await;
+        assert!(newer.starts_with("it has version 4 of the format 'timeline'"), "{newer}");
         let damaged = refusal(path, Some(r#"{"version": 1, "te"#)).await;
         assert!(damaged.starts_with("it is malformed"), "{damaged}");
     }

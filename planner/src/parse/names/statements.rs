@@ -6,7 +6,7 @@ use sqlparser::ast::Ident;
 use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
 use crate::statement::{
     CatalogCommand, CreateTable, CreateView, Drop, Granted, IndexCommand, Insert, Object,
-    ObjectKind, PipelineCommand, Replacement, Statement, TableCommand, TableName, Verb,
+    ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand, TableName, Verb,
     ViewCommand, Write,
 };
 
@@ -138,6 +138,9 @@ fn of_pipeline_command(command: &mut PipelineCommand, visit: Visit<'_>) {
         | PipelineCommand::Configure(TableName { name, .. }, _)
         | PipelineCommand::SuspendSink(TableName { name, .. }, _)
         | PipelineCommand::DropSink(TableName { name, .. })
+        | PipelineCommand::SetHistory(TableName { name, .. }, _)
+        | PipelineCommand::Subscribe(Subscribe { relation: name, .. })
+        | PipelineCommand::ShowHistory(name)
         | PipelineCommand::Diff(name) => visit(name, Place::Existing),
         // The tables of a source are named within it.
         PipelineCommand::Source(..) | PipelineCommand::ShowSinks | PipelineCommand::ShowSources => {

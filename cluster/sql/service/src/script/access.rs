@@ -199,6 +199,9 @@ pub(super) fn log_ddl(planned: &Planned) {
                 format!("build of draft {}", draft.name)
             }
             Step::Pipeline(PipelineStep::Apply(id)) => format!("APPLY of draft {id}"),
+            Step::Pipeline(PipelineStep::SetHistory(it, _)) => {
+                format!("SET HISTORY of {}", it.name)
+            }
             Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),

@@ -11,6 +11,7 @@
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
+//! - [`history`]: reads the past of relations
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
@@ -22,6 +23,7 @@ pub(crate) mod conclusion;
 mod copy;
 mod describe;
 mod follow;
+mod history;
 mod job;
 mod location;
 pub(crate) mod lookup;
@@ -85,6 +87,7 @@ use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_du
 use crate::rescale::Rescaler;
 use crate::session::floors::{Floor, Floors};
 use crate::statements::Statements;
+use crate::subscription::Routers;
 
 /// The capacity of the queue of result batches.
 const QUEUED_ROWS: usize = 4;
@@ -107,6 +110,7 @@ pub(crate) struct Scripts {
     pub(crate) sequences: Arc<write::sequences::Sequences>,
     pub(crate) transactions: Transactions,
     pub(crate) floors: Floors,
+    pub(crate) routers: Routers,
     pub(crate) stopped_followers: StoppedFollowers,
     /// Held while directories are marked for a purge, or deleted.
     pub(crate) purging: tokio::sync::Mutex<()>,

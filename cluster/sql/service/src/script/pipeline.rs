@@ -9,6 +9,7 @@ use rainstorm_engine::Error;
 use rainstorm_planner::script::PipelineStep;
 
 use super::ScriptRun;
+use super::history::history_columns;
 use super::sources::status::source_columns;
 use super::views::status::sink_columns;
 use crate::events::{Events, Stop, show};
@@ -22,7 +23,11 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         PipelineStep::Diff { schema, .. } => Some(Arc::clone(schema)),
         PipelineStep::ShowSinks(_) => Some(sink_columns()),
         PipelineStep::ShowSources => Some(source_columns()),
-        PipelineStep::Draft { .. } | PipelineStep::Apply(_) | PipelineStep::Source { .. } => None,
+        PipelineStep::ShowHistory(_) => Some(history_columns()),
+        PipelineStep::Draft { .. }
+        | PipelineStep::Apply(_)
+        | PipelineStep::SetHistory(..)
+        | PipelineStep::Source { .. } => None,
     }
 }
 
@@ -48,6 +53,17 @@ impl ScriptRun {
             }
             PipelineStep::Source { id, awaited, is_new } => {
                 self.await_source(id, awaited, *is_new, events).boxed()
+            }
+            PipelineStep::SetHistory(relation, length) => {
+                return Ok(scripts
+                    .timeline("a history")
+                    .await?
+                    .set_history(relation, *length)
+                    .await?);
+            }
+            PipelineStep::ShowHistory(relation) => {
+                return show(events, history_columns(), vec![scripts.history_row(relation).await?])
+                    .await;
             }
             PipelineStep::ShowSinks(ids) => {
                 return show(events, sink_columns(), vec![scripts.sink_rows(ids).await?]).await;

@@ -243,12 +243,16 @@ impl ScriptRun {
             return Ok(None);
         }
         let timeline = self.scripts.timeline("this statement").await?;
+        let reader = self.reader();
         let (mut read, warnings) = match self.transaction() {
-            Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
-            None => (
-                self.scripts.read(&timeline, &relations, &self.reader(), in_files).await?,
+            _ if let Some(at) = reader.settings.as_of => (
+                self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?,
                 Vec::new(),
             ),
+            Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
+            None => {
+                (self.scripts.read(&timeline, &relations, &reader, in_files).await?, Vec::new())
+            }
         };
         for warning in warnings.into_iter().chain(read.warning.take()) {
             send(events, Event::Warning(warning)).await?;

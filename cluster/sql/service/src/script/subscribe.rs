@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rainstorm_engine::Error;
 use rainstorm_engine::time::Zone;
-use rainstorm_planner::script::Subscription;
+use rainstorm_planner::script::{Subscription, SubscriptionOptions};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::Access;
 
@@ -14,7 +14,7 @@ use super::reading::Reader;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
 use crate::own_thread::on_new_thread;
-use crate::subscription::Subscriber;
+use crate::subscription::{Leader, Position, Subscriber};
 use crate::upgrade;
 
 impl ScriptRun {
@@ -31,8 +31,7 @@ impl ScriptRun {
         let relation = subscription.view.managed();
         let relation = relation.ok_or_else(|| Error::Internal("a view has no rows".to_owned()))?;
         let context = self.scripts.node.connectors.clone();
-        let subscriber =
-            Subscriber { subscription, relation, zone, context, events: events.clone() };
+        let subscriber = Subscriber::new(subscription, relation, zone, context, events.clone());
         let (scripts, reader) = (Arc::clone(&self.scripts), self.reader());
         let work =
             on_new_thread(async move { Ok(Box::pin(scripts.serve(subscriber, &reader)).await) });
@@ -50,35 +49,48 @@ impl Scripts {
         let Some(timeline) = opener.timeline().await? else {
             return upgrade::subscription::poll(&subscriber, catalog, opener).await;
         };
-        let relations = [Arc::clone(&subscriber.relation)];
-        let mut read = self.read(&timeline, &relations, reader, false).await?;
+        let SubscriptionOptions { has_checkpoints, has_snapshot, as_of, .. } =
+            subscriber.subscription.options;
+        let (relations, mut reader) = ([Arc::clone(&subscriber.relation)], reader.clone());
+        let as_of = match as_of {
+            Some(at) => Some(self.reached(&timeline, at).await?),
+            None => None,
+        };
+        reader.settings.min_timestamp =
+            reader.settings.min_timestamp.max(as_of.unwrap_or_default());
+        let mut read = self.read(&timeline, &relations, &reader, false).await?;
         if let Some(warning) = read.warning.take() {
             send(&subscriber.events, Event::Warning(warning)).await?;
         }
         // The view may have been rebuilt meanwhile.
-        if let Some(served) = read.snapshots.into_values().next() {
-            let columns =
-                served.relation.schema.fields().iter().zip(subscriber.relation.schema.fields());
-            if columns
-                .take(subscriber.subscription.view.columns.len())
-                .any(|(new, old)| new.name() != old.name())
-            {
-                return Err(subscriber.ended("it has been replaced"));
-            }
-            subscriber.relation = served.relation;
+        let served = read.snapshots.into_values().next().map(|served| served.relation);
+        if let Some(served) = served.filter(|it| it.url() != subscriber.relation.url()) {
+            subscriber.move_to(&served, true)?;
+        }
+        let (relation, routers) = (Arc::clone(&subscriber.relation), &self.routers);
+        let leader = Leader { timeline: &timeline, catalog, routers };
+        if let Some(at) = as_of {
+            let follower = timeline.follow_after(&relation, at)?;
+            let rows =
+                if has_snapshot { Some(timeline.rows_at(&relation, at).await?.0) } else { None };
+            let checkpoint = follower.checkpoint().unwrap_or_default();
+            return subscriber.follow(leader, rows, Position::new(follower, at, checkpoint)).await;
         }
         // The job of a view that release 0.2 has built commits under this lock. The timeline computes
         // the changes of such a commit only if somebody followed the view when it began.
-        let locks = timeline.lock(&[(Arc::clone(&subscriber.relation), Access::Read)]).await?;
-        let (snapshot, follower) = timeline.follow(&subscriber.relation, true).await?;
-        let checkpoint = if let Some(number) = follower.checkpoint() {
-            number
-        } else {
-            let files = &subscriber.subscription.files;
-            upgrade::subscription::last_checkpoint(files, &subscriber.context).await?
+        let locks = timeline.lock(&[(Arc::clone(&relation), Access::Read)]).await?;
+        let (snapshot, follower) = timeline.follow(&relation, true).await?;
+        let checkpoint = match follower.checkpoint() {
+            None if has_checkpoints => {
+                let files = &subscriber.subscription.files;
+                upgrade::subscription::last_checkpoint(files, &subscriber.context).await?
+            }
+            number => number.unwrap_or_default(),
         };
         drop(locks);
         reader.floor.raise(snapshot.changed);
-        subscriber.follow(&timeline, (snapshot, follower), checkpoint, catalog).await
+        let at = follower.frontier();
+        let position = Position::new(follower, at, checkpoint);
+        subscriber.follow(leader, has_snapshot.then_some(snapshot), position).await
     }
 }

@@ -59,6 +59,8 @@ pub enum Output {
     Columns(Columns),
     Rows(RecordBatch),
     Warning(String),
+    /// A subscription has sent all changes up to this timestamp.
+    Complete(u64),
 }
 
 /// A running statement. Dropping it cancels the statement.
@@ -192,6 +194,7 @@ impl Execution {
                 self.events = None;
             }
             Some(Event::Message(message)) => self.messages.push(message),
+            Some(Event::Complete(at)) => self.ready.push_back(Output::Complete(at)),
             Some(Event::JobStarted(_)) | None => {}
         }
         Ok(())

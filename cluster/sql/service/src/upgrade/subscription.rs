@@ -18,7 +18,8 @@ use rainstorm_timeline::{Definition, Opener};
 
 use crate::events::Stop;
 use crate::session::catalog::SharedCatalog;
-use crate::subscription::{MEMORY_HOLDER, Subscriber};
+use crate::subscription::Subscriber;
+use crate::subscription::net::MEMORY_HOLDER;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The memory of a row in the copy, beyond its bytes.

@@ -5,6 +5,7 @@
 //! - `writer`: commits to a log that is not on the timeline
 //! - `files`: adds rows and keys to the files, and removes those that are no longer needed
 //! - `admission`: decides which requests are stored
+//! - `rows`: reads a log for its subscribers
 //! - `source`, `finder`: read a log, from its files and from the leader
 //! - `log`: the format of the files
 //! - `options`: the options of a table
@@ -15,6 +16,7 @@ mod files;
 mod finder;
 mod log;
 mod options;
+mod rows;
 mod source;
 mod stored;
 #[cfg(test)]
@@ -40,6 +42,8 @@ pub use self::admission::{Append, IdempotencyKey, Outcome};
 pub use self::body::{Body, read_body};
 pub use self::body::{BodyError, BodyFormat, decode_body};
 pub use self::options::{DIRECTORY, LogSettings};
+#[doc(hidden)]
+pub use self::rows::{read_log, with_inline_rows};
 use self::source::LogSource;
 #[doc(hidden)]
 pub use self::source::{LogEnds, offset_in_log};

@@ -12,6 +12,7 @@ use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::part::Part;
+use super::rows::columns::concat;
 use super::rows::input::Input;
 use super::rows::{Limits, cancel};
 
@@ -33,6 +34,46 @@ pub struct Change {
     /// For an `http` table, what its connector has committed with the rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// If the merged changes can still be read apart, the timestamp and the number of rows of each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<(Timestamp, u64)>,
+}
+
+impl Change {
+    /// Returns the timestamp and the number of rows of each change that can be read apart.
+    pub fn each_step(&self) -> impl DoubleEndedIterator<Item = (Timestamp, u64)> {
+        let whole = || (self.at, self.parts.iter().map(Part::rows).sum());
+        self.steps.iter().copied().chain(self.steps.is_empty().then(whole))
+    }
+
+    /// Returns its parts for each timestamp after `after`. They have at least these columns.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn split(
+        &self,
+        after: Timestamp,
+        columns: &SchemaRef,
+        context: &ConnectorContext,
+    ) -> Result<Vec<(Timestamp, Vec<Part>)>> {
+        if self.steps.is_empty() || self.at <= after {
+            return Ok(Vec::from_iter((self.at > after).then(|| (self.at, self.parts.clone()))));
+        }
+        // Such changes were merged in memory, so they fit there.
+        let mut batches = Vec::new();
+        for part in &self.parts {
+            batches.extend(part.read(columns, context).try_collect::<Vec<_>>().await?);
+        }
+        let (rows, mut offset, mut steps) = (concat(columns, &batches)?, 0, Vec::new());
+        for (at, count) in self.steps.iter().map(|(at, count)| (*at, *count as usize)) {
+            if offset + count > rows.num_rows() {
+                return Err(Error::unreadable("the history of a table", "it lacks rows"));
+            }
+            steps.extend((at > after).then(|| (at, vec![Part::Rows(rows.slice(offset, count))])));
+            offset += count;
+        }
+        Ok(steps)
+    }
 }
 
 /// Reads the sum of parts with these columns, in bounded memory.

@@ -38,6 +38,8 @@ pub struct PartWriter {
     joined: usize,
     open: Option<Box<OpenFile>>,
     closed: Vec<Part>,
+    /// Whether rows that cancel each other are kept too.
+    keeps_all: bool,
 }
 
 /// A file of changes that is being written.
@@ -67,7 +69,14 @@ impl PartWriter {
             joined: 0,
             open: None,
             closed: Vec::new(),
+            keeps_all: false,
         }
+    }
+
+    /// Sets whether it keeps the rows that cancel each other.
+    #[must_use]
+    pub fn keeping_all(self, keeps_all: bool) -> Self {
+        Self { keeps_all, ..self }
     }
 
     /// Adds rows, which keep their order. A retraction and an equal insertion cancel each other if
@@ -141,7 +150,7 @@ impl PartWriter {
 
     /// Removes the rows in memory that cancel each other.
     async fn consolidate(&mut self) -> Result<()> {
-        if self.held.iter().all(|batch| count_retractions(batch) == 0) {
+        if self.keeps_all || self.held.iter().all(|batch| count_retractions(batch) == 0) {
             return Ok(());
         }
         let schema = Arc::clone(&self.relation.schema);

@@ -21,7 +21,7 @@ use super::dropped;
 use crate::events::{Events, Stop, show};
 use crate::own_thread::on_own_thread;
 use crate::script::{ScriptRun, Scripts};
-use crate::subscription::NetChanges;
+use crate::subscription::net::NetChanges;
 
 /// The pause before the positions of two views are compared again.
 const PAUSE: Duration = Duration::from_millis(15);

@@ -1,0 +1,252 @@
+//! SUBSCRIBE: sends the rows of a managed relation, and then its changes.
+//!
+//! - `output`: sends rows, changes and progress
+//! - `router`: wakes a subscriber only for the changes of its keys
+//! - `shape`, `net`: select the rows and columns, and pair the changes
+
+pub(crate) mod net;
+mod output;
+mod router;
+mod shape;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::Error;
+use rainstorm_engine::connector::filesystem::managed::{
+    Change, Part, Snapshot, net_of_replacement,
+};
+use rainstorm_engine::connector::http::with_inline_rows;
+use rainstorm_planner::catalog::{Catalog, TableDefinition};
+use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
+
+pub(crate) use self::output::Subscriber;
+use self::router::Route;
+pub(crate) use self::router::Routers;
+use crate::events::Stop;
+use crate::session::catalog::SharedCatalog;
+
+/// How many bytes of changes a subscriber may be behind, beyond its next change. The timeline keeps
+/// them.
+const BACKLOG_BYTES_MAX: u64 = 1 << 30;
+/// How often a subscriber without changes is told of the relation's progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a subscriber waits for the first tick of the build that has replaced its view.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// What a subscription follows, and how far it has come.
+pub(crate) struct Position {
+    follower: Follower,
+    /// The subscriber has been told that it has all changes up to this timestamp.
+    complete: Timestamp,
+    /// The number of the last checkpoint that it has been sent.
+    checkpoint: u64,
+}
+
+impl Position {
+    pub(crate) fn new(follower: Follower, at: Timestamp, checkpoint: u64) -> Self {
+        Self { follower, complete: at, checkpoint }
+    }
+}
+
+/// The parts of the leader that a subscription uses.
+#[derive(Clone, Copy)]
+pub(crate) struct Leader<'a> {
+    pub(crate) timeline: &'a Arc<Timeline>,
+    pub(crate) catalog: &'a SharedCatalog,
+    pub(crate) routers: &'a Routers,
+}
+
+impl Subscriber {
+    /// Returns whether the changes of each timestamp are sent apart.
+    fn is_exact(&self) -> bool {
+        !self.subscription.options.has_checkpoints || self.subscription.options.as_of.is_some()
+    }
+
+    /// Sends any snapshot, and then changes, until it fails or is dropped.
+    pub(crate) async fn follow(
+        &mut self,
+        leader: Leader<'_>,
+        snapshot: Option<Snapshot>,
+        mut position: Position,
+    ) -> Result<(), Stop> {
+        let mut catalog_changes = leader.catalog.changes();
+        // The catalog lacks the tables of a session or a script.
+        let is_listed = self.subscription.view.is_materialized_view()
+            || self.listed(&leader.catalog.snapshot().await?.catalog).is_some();
+        let successor =
+            async |it: &Self| if is_listed { it.successor(leader).await } else { Ok(None) };
+        // The snapshot of a build that has just been removed is empty.
+        successor(self).await?;
+        let mut route = self.route(leader, &position).await?;
+        self.announce().await?;
+        if let Some(snapshot) = snapshot {
+            self.send_snapshot(self.time(&position, position.complete), snapshot).await?;
+        }
+        self.complete(position.complete).await?;
+        let clock = Arc::clone(&self.context.clock);
+        let mut progress_due = clock.instant() + PROGRESS_INTERVAL;
+        loop {
+            // A relation that has been replaced gets no more changes.
+            let successor = successor(self).await?;
+            self.send_new(&mut position, route.as_ref()).await?;
+            if let Some(successor) = successor {
+                route = Box::pin(self.cross_over(leader, &successor, &mut position)).await?;
+                continue;
+            }
+            let Position { follower, complete, .. } = &mut position;
+            if clock.instant() >= progress_due {
+                progress_due = clock.instant() + PROGRESS_INTERVAL;
+                if follower.frontier() > *complete {
+                    *complete = follower.frontier();
+                    self.complete(*complete).await?;
+                }
+            }
+            let route = route.as_ref().filter(|route| route.covers(follower.frontier()));
+            tokio::select! {
+                changed = follower.changed(), if route.is_none() => changed.map_err(|error| match error {
+                    Error::Invalid(_) => self.dropped(),
+                    error => error.into(),
+                })?,
+                Some(()) = futures::future::OptionFuture::from(route.map(Route::woken)) => {}
+                () = clock.sleep_until(progress_due) => {}
+                _ = catalog_changes.changed() => {}
+            }
+        }
+    }
+
+    /// Prepares a new follower, and returns its route if it has a filter by key.
+    async fn route(&self, leader: Leader<'_>, position: &Position) -> Result<Option<Route>, Stop> {
+        if self.is_exact() {
+            position.follower.keep_apart();
+        }
+        let filter = self.subscription.options.filter.as_ref();
+        Ok(leader.routers.route(leader.timeline, &self.relation, filter).await?)
+    }
+
+    /// Returns the value of the second column for the changes at a timestamp.
+    fn time(&self, position: &Position, at: Timestamp) -> u64 {
+        if self.subscription.options.has_checkpoints { position.checkpoint } else { at.0 }
+    }
+
+    /// Takes and sends all new changes. Their files are deleted once nobody has them.
+    async fn send_new(&self, position: &mut Position, route: Option<&Route>) -> Result<(), Stop> {
+        let is_irrelevant = route.map(Route::irrelevant);
+        let changes = position.follower.take(Timestamp::MAX).map_err(|_| self.dropped())?;
+        let mut changes = changes.ok_or_else(|| self.lagged())?;
+        changes.retain(|change| is_irrelevant.as_ref().is_none_or(|test| !test(change)));
+        let backlog = changes.iter().skip(1).flat_map(|change| &change.parts);
+        if backlog.map(Part::bytes).sum::<u64>() > BACKLOG_BYTES_MAX {
+            return Err(self.lagged());
+        }
+        let Some(last) = changes.last() else { return Ok(()) };
+        // The timeline does not know the checkpoints of a view that release 0.2 has built.
+        let known = position.follower.checkpoint().unwrap_or_default();
+        position.checkpoint = known.max(position.checkpoint + u64::from(!self.is_exact()));
+        if !self.is_exact() {
+            let parts = changes.iter().flat_map(|change| change.parts.iter().cloned()).collect();
+            return self.send_step(position, last.at, parts).await;
+        }
+        for change in &changes {
+            for (at, parts) in self.steps(change, position.complete).await? {
+                self.send_step(position, at, parts).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn steps(
+        &self,
+        change: &Change,
+        after: Timestamp,
+    ) -> Result<Vec<(Timestamp, Vec<Part>)>, Error> {
+        if self.relation.is_log {
+            let parts = with_inline_rows(self.relation.url(), &change.parts, &self.context).await?;
+            return Ok(vec![(change.at, parts)]);
+        }
+        change.split(after, &self.shape.read, &self.context).await
+    }
+
+    async fn send_step(
+        &self,
+        position: &mut Position,
+        at: Timestamp,
+        parts: Vec<Part>,
+    ) -> Result<(), Stop> {
+        if self.send_changes(self.time(position, at), parts).await? {
+            position.complete = position.complete.max(at);
+            self.complete(position.complete).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the relation that has replaced the followed one, if any. Fails if that has been dropped.
+    async fn successor(&self, leader: Leader<'_>) -> Result<Option<Arc<Definition>>, Stop> {
+        let (url, snapshot) = (self.relation.url(), leader.catalog.snapshot().await?);
+        if let Some(table) = self.listed(&snapshot.catalog) {
+            let is_same = std::ptr::eq(table, &raw const *self.subscription.view);
+            return if is_same {
+                Ok(None)
+            } else {
+                self.check_columns(&table.physical_schema()).map(|()| None)
+            };
+        }
+        let tables = snapshot.catalog.tables();
+        let successors: Vec<_> =
+            tables.filter(|it| it.predecessor().is_some_and(|it| it == url)).collect();
+        for successor in successors {
+            leader
+                .timeline
+                .succeed(url, successor.options.get("path").map_or("", String::as_str))
+                .await?;
+        }
+        leader
+            .timeline
+            .current(url)
+            .filter(|it| it.url() != url)
+            .map(Some)
+            .ok_or_else(|| self.dropped())
+    }
+
+    /// Sends the difference between the last rows of the followed relation and those of its successor, and
+    /// follows that from then on. The subscription keeps its columns.
+    async fn cross_over(
+        &mut self,
+        leader: Leader<'_>,
+        successor: &Arc<Definition>,
+        position: &mut Position,
+    ) -> Result<Option<Route>, Stop> {
+        let timeline = leader.timeline;
+        let before = timeline.latest(self.relation.url())?;
+        self.move_to(successor, false)?;
+        timeline
+            .read(std::slice::from_ref(successor), position.complete, SUCCESSOR_TIMEOUT)
+            .await?;
+        let (after, follower) = timeline.follow(successor, true).await?;
+        *position = Position::new(follower, position.complete, position.checkpoint + 1);
+        position.complete = position.follower.frontier().max(position.complete);
+        let route = self.route(leader, position).await?;
+        let changes =
+            net_of_replacement(Vec::new(), [before, after], &self.shape.read, &self.context);
+        self.send_net(self.time(position, position.complete), changes).await?;
+        self.complete(position.complete).await?;
+        // Later changes are paired by the whole key, of which the subscriber may see only a part.
+        self.move_to(successor, true).map(|()| route)
+    }
+
+    /// Returns the table or view that the catalog serves from the followed relation.
+    fn listed<'a>(&self, catalog: &'a Catalog) -> Option<&'a TableDefinition> {
+        let serves = |table: &&Arc<TableDefinition>| {
+            table.options.get("path").is_some_and(|path| path == self.relation.url())
+                && table.is_materialized_view() == self.subscription.view.is_materialized_view()
+        };
+        // It may have been renamed.
+        let named = catalog.exact_table(&self.subscription.view.name).filter(serves);
+        named.or_else(|| catalog.tables().find(serves)).map(|table| &**table)
+    }
+
+    /// Fails unless the catalog still serves the build.
+    pub(crate) async fn check_served(&self, catalog: &SharedCatalog) -> Result<(), Stop> {
+        self.listed(&catalog.snapshot().await?.catalog).map(drop).ok_or_else(|| self.dropped())
+    }
+}

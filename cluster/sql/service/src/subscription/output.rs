@@ -1,0 +1,218 @@
+//! Sends the rows, the changes and the progress of a subscription to its client.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, new_null_array};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot, net};
+use rainstorm_engine::connector::http::read_log;
+use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
+use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_engine::{Error, RowKind};
+use rainstorm_planner::script::Subscription;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::{Definition, Timestamp};
+
+use super::net::{MEMORY_HOLDER, NetChanges, failed};
+use super::shape::Shape;
+use crate::events::{Events, Stop, rows_started, send, send_rows};
+use crate::key_order::sorted_if_few;
+
+/// How long a subscriber may take to accept one batch once its buffers are full.
+const SEND_TIMEOUT: Duration = Duration::from_mins(1);
+/// The `op` of a row that marks its timestamp as complete.
+const PROGRESS: &str = "progress";
+
+type Changes = BoxStream<'static, Result<Batch, Error>>;
+
+/// Serves one subscription.
+pub(crate) struct Subscriber {
+    pub(crate) subscription: Subscription,
+    /// The relation that it follows, which is a build if it is a view.
+    pub(crate) relation: Arc<Definition>,
+    pub(crate) context: ConnectorContext,
+    pub(crate) events: Events,
+    pub(super) shape: Shape,
+    zone: Zone,
+}
+
+impl Subscriber {
+    pub(crate) fn new(
+        subscription: Subscription,
+        relation: Arc<Definition>,
+        zone: Zone,
+        context: ConnectorContext,
+        events: Events,
+    ) -> Self {
+        let shape = Shape::new(&subscription, &relation, true);
+        Self { subscription, relation, context, events, shape, zone }
+    }
+
+    /// Moves to another build of its view. Fails unless that has the columns that it reads.
+    pub(crate) fn move_to(
+        &mut self,
+        relation: &Arc<Definition>,
+        adds_key: bool,
+    ) -> Result<(), Stop> {
+        self.check_columns(&relation.schema)?;
+        self.shape = Shape::new(&self.subscription, relation, adds_key);
+        self.relation = Arc::clone(relation);
+        Ok(())
+    }
+
+    /// Fails unless these columns include those that the statement names.
+    pub(super) fn check_columns(&self, columns: &arrow::datatypes::Schema) -> Result<(), Stop> {
+        let filtered = self.subscription.options.filter.iter().flat_map(|it| it.columns.fields());
+        let lost = self.subscription.schema.fields()[2..].iter().chain(filtered).find(|field| {
+            !columns
+                .field_with_name(field.name())
+                .is_ok_and(|it| it.data_type() == field.data_type())
+        });
+        lost.map_or(Ok(()), |lost| {
+            Err(self.ended(&format!("its new version has changed the column '{}'", lost.name())))
+        })
+    }
+
+    /// Sends the columns of the result.
+    pub(crate) async fn announce(&self) -> Result<(), Stop> {
+        let schema = with_shown_zone(&self.subscription.schema, self.zone);
+        send(&self.events, rows_started(&schema, None, false)?).await
+    }
+
+    /// Sends the rows of a snapshot. `time` is their checkpoint or their timestamp.
+    pub(super) async fn send_snapshot(&self, time: u64, snapshot: Snapshot) -> Result<(), Stop> {
+        let rows = if snapshot.relation.is_log {
+            read_log(&snapshot, &self.context)
+        } else {
+            snapshot.read(&self.shape.read, &self.context)
+        };
+        self.send_insertions(time, rows.map_ok(Batch::insert).boxed()).await.map(drop)
+    }
+
+    /// Sends the sum of some parts: the deletions, and then the other changes by key. Returns whether
+    /// there were any.
+    pub(crate) async fn send_changes(&self, time: u64, parts: Vec<Part>) -> Result<bool, Stop> {
+        let has_retractions = parts.iter().any(Part::has_retractions);
+        let is_inline = parts.iter().all(|part| matches!(part, Part::Rows(_)));
+        if has_retractions && is_inline {
+            // A filter by key leaves few rows to sum.
+            let parts = stream::iter(parts).flat_map({
+                let (columns, context) = (Arc::clone(&self.shape.read), self.context.clone());
+                move |part| part.read(&columns, &context)
+            });
+            return self.send_sum(time, self.selected(parts.boxed())).await;
+        }
+        let batches = net(parts, &self.shape.read, &self.context);
+        if has_retractions {
+            self.send_net(time, batches).await
+        } else {
+            self.send_insertions(time, batches).await
+        }
+    }
+
+    /// Sends changes with the columns that it reads, of which none cancels another.
+    pub(super) async fn send_net(&self, time: u64, batches: Changes) -> Result<bool, Stop> {
+        let selected = self.selected(batches);
+        if self.shape.drops_columns() {
+            self.send_sum(time, selected).await
+        } else {
+            self.send_paired(time, selected).await
+        }
+    }
+
+    fn selected(&self, batches: Changes) -> Changes {
+        let shape = self.shape.clone();
+        batches
+            .map(move |batch| shape.select(batch?))
+            .try_filter(|it| std::future::ready(!it.is_empty()))
+            .boxed()
+    }
+
+    async fn send_sum(&self, time: u64, mut selected: Changes) -> Result<bool, Stop> {
+        let mut memory = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold(MEMORY_HOLDER, 0)?;
+        let mut parts = Vec::new();
+        while let Some(batch) = selected.try_next().await? {
+            memory.grow(batch.memory_bytes())?;
+            parts.push(Part::Rows(batch));
+        }
+        if parts.is_empty() {
+            return Ok(false);
+        }
+        self.send_paired(time, net(parts, &self.shape.sent, &self.context)).await
+    }
+
+    async fn send_paired(&self, time: u64, batches: Changes) -> Result<bool, Stop> {
+        let changes = NetChanges::collect(batches, &self.shape.sent, &self.shape.key).await?;
+        let mut has_sent = false;
+        for chunk in changes.chunks(TARGET_BATCH_ROWS) {
+            let (kinds, rows) = chunk?;
+            self.send(time, kinds.iter().map(|kind| kind.symbol()), &rows).await?;
+            has_sent = true;
+        }
+        Ok(has_sent)
+    }
+
+    async fn send_insertions(&self, time: u64, batches: Changes) -> Result<bool, Stop> {
+        let rows = self.selected(batches).map_ok(|batch| batch.into_parts().0).boxed();
+        let (mut batches, mut has_sent) = (sorted_if_few(rows, &self.shape.key).await?, false);
+        while let Some(rows) = batches.try_next().await? {
+            self.send(time, std::iter::repeat_n(RowKind::Insert.symbol(), rows.num_rows()), &rows)
+                .await?;
+            has_sent = true;
+        }
+        Ok(has_sent)
+    }
+
+    /// Tells the client that it has all changes up to a timestamp.
+    pub(super) async fn complete(&self, at: Timestamp) -> Result<(), Stop> {
+        if self.subscription.options.has_progress {
+            let nulls = self.shape.sent.fields().iter().map(|it| new_null_array(it.data_type(), 1));
+            let nulls = RecordBatch::try_new(Arc::clone(&self.shape.sent), nulls.collect());
+            self.send(at.0, std::iter::once(PROGRESS), &nulls.map_err(failed)?).await?;
+        }
+        self.in_time(send(&self.events, Event::Complete(at.0))).await
+    }
+
+    /// Sends rows of the relation, without the columns that only pair them.
+    async fn send(
+        &self,
+        time: u64,
+        ops: impl Iterator<Item = &str>,
+        rows: &RecordBatch,
+    ) -> Result<(), Stop> {
+        let schema = &self.subscription.schema;
+        let own: [ArrayRef; 2] = [
+            Arc::new(StringViewArray::from_iter_values(ops)),
+            Arc::new(Int64Array::from_value(time as i64, rows.num_rows())),
+        ];
+        let columns = [&own, &rows.columns()[..schema.fields().len() - own.len()]].concat();
+        let rows = RecordBatch::try_new(Arc::clone(schema), columns).map_err(failed)?;
+        self.in_time(send_rows(&self.events, &rows)).await
+    }
+
+    async fn in_time(&self, sending: impl Future<Output = Result<(), Stop>>) -> Result<(), Stop> {
+        tokio::select! {
+            biased;
+            sent = sending => sent,
+            () = self.context.clock.sleep(SEND_TIMEOUT) => Err(self.lagged()),
+        }
+    }
+
+    pub(super) fn dropped(&self) -> Stop {
+        self.ended("it has been dropped or rebuilt")
+    }
+
+    pub(crate) fn lagged(&self) -> Stop {
+        self.ended("the subscriber has fallen too far behind")
+    }
+
+    pub(crate) fn ended(&self, why: &str) -> Stop {
+        let name = &self.subscription.view.name;
+        Error::Invalid(format!("the subscription to '{name}' has ended: {why}; subscribe again"))
+            .into()
+    }
+}
