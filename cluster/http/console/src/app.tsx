@@ -1,28 +1,34 @@
 // The frame around every page: navigation, the login and the state of the connection.
 
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { call, forgetToken, logOut } from "./api/client";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { call, forgetToken, logOut, query } from "./api/client";
 import type { Session } from "./api/types";
 import { ClusterPage } from "./pages/cluster";
 import { FilesPage } from "./pages/files";
 import { JobPage } from "./pages/job/page";
 import { JobsPage } from "./pages/jobs";
+import { LivePage } from "./pages/live";
 import { LoginPage } from "./pages/login";
 import { LogsPage } from "./pages/logs";
+import { History } from "./pages/sql/history";
 import { SqlPage } from "./pages/sql/page";
-import { TablesPage } from "./pages/tables";
+import { TablesPage } from "./pages/tables/list";
+import { RelationPage } from "./pages/tables/relation";
 import { usePoll } from "./poll";
 import { type Route, link, useRoute } from "./route";
 import { CurrentTheme, useTheme } from "./theme";
 
+const ROLES = ["none", "reader", "writer", "admin"];
+/** The pages, each with the lowest role that may see it. */
 const PAGES = [
-  { page: "sql", title: "SQL", forAdmins: false },
-  { page: "jobs", title: "Jobs", forAdmins: false },
-  { page: "tables", title: "Tables", forAdmins: false },
-  { page: "cluster", title: "Cluster", forAdmins: true },
-  { page: "files", title: "Files", forAdmins: true },
-  { page: "logs", title: "Logs", forAdmins: true },
+  { page: "live", title: "Live", role: "none" },
+  { page: "sql", title: "SQL", role: "none" },
+  { page: "jobs", title: "Jobs", role: "reader" },
+  { page: "tables", title: "Tables", role: "none" },
+  { page: "cluster", title: "Cluster", role: "admin" },
+  { page: "files", title: "Files", role: "admin" },
+  { page: "logs", title: "Logs", role: "admin" },
 ];
 
 export function App(): JSX.Element {
@@ -36,16 +42,27 @@ export function App(): JSX.Element {
   );
   const needsLogin = error?.body.code === "unauthenticated";
   const route = useRoute();
-  const page = PAGES.find((it) => it.page === route.page)?.page ?? "sql";
+  const isLoggedIn = session !== undefined && !needsLogin;
+  const chosen = PAGES.find((it) => it.page === route.page)?.page;
+  const { data: firstPage } = usePoll(
+    async (signal) => (isLoggedIn && !chosen ? loadFirstPage(signal) : undefined),
+    [isLoggedIn, chosen],
+    { intervalMs: null },
+  );
+  const page = chosen ?? firstPage;
+  // A logout drops the SQL that is only in memory. A lost connection does not.
+  const history = useMemo(() => new History(session?.user ?? null), [session?.user, logins]);
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
-    document.title = `${PAGES.find((it) => it.page === page)?.title} · Rainstorm`;
+    const title = PAGES.find((it) => it.page === page)?.title;
+    document.title = title ? `${title} · Rainstorm` : "Rainstorm";
   }, [page]);
   useEffect(() => {
     if (needsLogin) forgetToken();
   }, [needsLogin]);
-  const shown =
-    needsLogin || !session ? [] : PAGES.filter((it) => !it.forAdmins || session.role === "admin");
+  const shown = isLoggedIn
+    ? PAGES.filter((it) => ROLES.indexOf(session.role) >= ROLES.indexOf(it.role))
+    : [];
   return (
     <CurrentTheme.Provider value={theme}>
       <header>
@@ -82,26 +99,38 @@ export function App(): JSX.Element {
         {needsLogin ? (
           <LoginPage onLogin={restart} />
         ) : (
-          session && <Page route={{ ...route, page }} session={session} />
+          session && page && <Page route={{ ...route, page }} session={session} history={history} />
         )}
       </main>
     </CurrentTheme.Provider>
   );
 }
 
+/** Chooses the page for an address that names none: live results, if there are any. */
+async function loadFirstPage(signal: AbortSignal): Promise<string> {
+  const sql = "SELECT name FROM rainstorm.relations WHERE kind = 'materialized view' LIMIT 1";
+  const views = await query(sql, { signal }).catch(() => []);
+  return views.length > 0 ? "live" : "sql";
+}
+
 function Page({
   route: { page, parameters },
   session,
+  history,
 }: {
   route: Route;
   session: Session;
+  history: History;
 }): JSX.Element {
   const id = parameters.get("id");
+  const name = parameters.get("name");
   switch (page) {
+    case "live":
+      return <LivePage page={Math.trunc(Number(parameters.get("page"))) || 1} />;
     case "jobs":
       return id ? <JobPage key={id} id={id} role={session.role} /> : <JobsPage />;
     case "tables":
-      return <TablesPage selected={parameters.get("name")} />;
+      return name ? <RelationPage key={name} name={name} session={session} /> : <TablesPage />;
     case "cluster":
       return <ClusterPage />;
     case "files":
@@ -109,6 +138,8 @@ function Page({
     case "logs":
       return <LogsPage key={parameters.toString()} parameters={parameters} />;
     default:
-      return <SqlPage key={parameters.get("text")} given={parameters.get("text")} />;
+      return (
+        <SqlPage key={parameters.get("text")} given={parameters.get("text")} history={history} />
+      );
   }
 }

@@ -1,7 +1,8 @@
 // Sends requests to the HTTP API, with the token of the user who has logged in.
 
-import type { Column, ErrorBody } from "./types";
+import type { Column, ErrorBody, Row } from "./types";
 
+const BATCH = { "execution.runtime-mode": "batch" };
 const TOKEN_KEY = "rainstorm.token";
 const TOKEN_NAME_KEY = "rainstorm.token-name";
 
@@ -23,6 +24,7 @@ export interface Options {
   body?: unknown;
   signal?: AbortSignal;
   authorization?: string;
+  headers?: Record<string, string>;
 }
 
 export function hasToken(): boolean {
@@ -40,7 +42,11 @@ export async function send(path: string, options: Options = {}): Promise<Respons
   const authorization = options.authorization ?? (token && `Bearer ${token}`);
   const response = await fetch(urlOf(path, options.query), {
     method: options.body === undefined ? "GET" : "POST",
-    headers: { "content-type": "application/json", ...(authorization && { authorization }) },
+    headers: {
+      "content-type": "application/json",
+      ...(authorization && { authorization }),
+      ...options.headers,
+    },
     body: JSON.stringify(options.body),
     signal: options.signal,
   });
@@ -54,12 +60,20 @@ export async function call<T>(path: string, options?: Options): Promise<T> {
 
 /** Runs a bounded statement without starting a job, and returns its rows as objects. */
 export async function query<T>(sql: string, options: Options = {}): Promise<T[]> {
-  const body = { sql, settings: { "execution.runtime-mode": "batch" } };
+  const body = { sql, settings: BATCH };
   const { columns, rows } = await call<{ columns: Column[]; rows: unknown[][] }>("statements", {
     ...options,
     body,
   });
   return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])) as T);
+}
+
+/** Runs a bounded query, and returns its values as text, for showing them. */
+export function queryAsText(
+  sql: string,
+  signal: AbortSignal,
+): Promise<{ columns: Column[]; rows: Row[] }> {
+  return call("statements", { body: { sql, strings: true, settings: BATCH }, signal });
 }
 
 /** Exchanges a password for a restricted token, so that the page keeps no lasting credentials. */

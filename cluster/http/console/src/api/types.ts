@@ -57,6 +57,16 @@ export interface Operator {
   late_rows: number;
   watermark_ms: number | null;
 }
+export interface Subtask {
+  index: number;
+  node: string;
+  rows_in: number;
+  rows_out: number;
+  busy_ms: number;
+  idle_ms: number;
+  back_pressured_ms: number;
+  state_bytes: number;
+}
 export interface Stage {
   id: number;
   source: string | null;
@@ -67,6 +77,7 @@ export interface Stage {
   idle_ms: number;
   back_pressured_ms: number;
   operators: Operator[];
+  subtasks: Subtask[];
 }
 export interface Split {
   split: string;
@@ -88,6 +99,7 @@ export interface Checkpoint {
   error: string | null;
 }
 export interface JobDetails extends Job {
+  sql: string | null;
   now_ms: number;
   generation: number;
   attempt: number;

@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import { useContext, useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { compact, time } from "../format";
+import { bytes, compact, count, time } from "../format";
 import { CurrentTheme, color } from "../theme";
 
 export interface ChartData {
@@ -11,6 +11,8 @@ export interface ChartData {
   x: { kind: "time" | "number"; values: number[] } | { kind: "label"; values: string[] };
   series: { name: string; values: (number | null)[] }[];
 }
+
+const POWERS_OF_TWO = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
 interface Props {
   label: string;
@@ -99,8 +101,13 @@ function options(parent: HTMLElement, latest: () => Props): uPlot.Options {
       },
     },
     axes: [
-      { ...axis, ...xAxis[kind] },
-      { ...axis, size: 64, values: (_, splits) => splits.map((it) => format(it)) },
+      { ...axis, size: 34, ...xAxis[kind] },
+      {
+        ...axis,
+        size: 80,
+        ...(format === bytes && { incrs: POWERS_OF_TWO }),
+        values: (_, splits) => splits.map((it) => format(it)),
+      },
     ],
     series: [
       { label: kind === "time" ? "UTC" : "x", value: (_, x) => name(x) },
@@ -109,6 +116,7 @@ function options(parent: HTMLElement, latest: () => Props): uPlot.Options {
         stroke: color(index),
         width: 2,
         spanGaps: true,
+        value: (_, y: number | null) => (y === null ? "" : (latest().format ?? count)(y)),
         ...(kind === "label" && bars(index, data.series.length)),
       })),
     ],

@@ -96,5 +96,17 @@ function layOut({ direction, nodes, edges }: Props): Layout {
     graph.setEdge(keyOf(from), keyOf(to), routes[index], String(index)),
   );
   if (nodes.length > 0) dagre.layout(graph as Parameters<typeof dagre.layout>[0]);
+  // dagre aims at the centers, so a steep edge would pass behind a neighboring card.
+  const side = (id: string, sign: number): Point => {
+    const { x = 0, y = 0, width = 0 } = centers[Number(keyOf(id))] ?? {};
+    return { x: x + (sign * width) / 2, y };
+  };
+  if (direction === "LR") {
+    edges.forEach(({ from, to }, index) => {
+      const route = routes[index];
+      const bends = route?.points.slice(1, -1) ?? [];
+      if (route) route.points = [side(from, 1), ...(bends.length > 1 ? bends : []), side(to, -1)];
+    });
+  }
   return { ...size, centers, routes: routes.map((it) => it.points) };
 }

@@ -5,9 +5,9 @@ import type { ApiError } from "../api/client";
 
 const TONES: Record<string, string> = Object.fromEntries(
   Object.entries({
-    good: "running alive active committed leader",
+    good: "running watching alive active committed leader",
     bad: "failed dead down gone unreachable error",
-    warn: "suspended stale suspect restarting restoring scheduling cancelling building rebuilding leaving warn",
+    warn: "suspended stale suspect reconnecting restarting restoring scheduling cancelling building rebuilding leaving warn",
   }).flatMap(([tone, states]) => states.split(" ").map((state) => [state, tone])),
 );
 
@@ -28,6 +28,53 @@ export function Panel(props: {
       </div>
       {props.children}
     </section>
+  );
+}
+
+/** A row of large figures, by their titles. */
+export function Figures({ figures }: { figures: Record<string, ComponentChildren> }): JSX.Element {
+  return (
+    <dl class="figures">
+      {Object.entries(figures).map(([name, value]) => (
+        <div class="panel">
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** A bar that is filled to a share between 0 and 1, followed by its figure. */
+export function Meter(props: {
+  share: number;
+  isHigh: boolean;
+  children: ComponentChildren;
+}): JSX.Element {
+  return (
+    <span class={props.isHigh ? "meter high" : "meter"}>
+      <span class="track" aria-hidden="true">
+        <span style={{ width: `${props.share * 100}%` }} />
+      </span>
+      {props.children}
+    </span>
+  );
+}
+
+/** Buttons of which one is pressed. */
+export function Choice(props: {
+  names: string[];
+  chosen?: string;
+  onChoose: (name: string) => void;
+}): JSX.Element {
+  return (
+    <span class="choice">
+      {props.names.map((name) => (
+        <button aria-pressed={name === props.chosen} onClick={() => props.onChoose(name)}>
+          {name}
+        </button>
+      ))}
+    </span>
   );
 }
 

@@ -1,7 +1,11 @@
 import type { ComponentChildren, JSX } from "preact";
 
 /** A column: its title, its cell for a row, and the class of both. */
-export type TableColumn<T> = [string, (row: T) => ComponentChildren, ("number" | "wrap")?];
+export type TableColumn<T> = [
+  string,
+  (row: T) => ComponentChildren,
+  ("number" | "words" | "wrap")?,
+];
 
 export interface TableProps<T> {
   label: string;

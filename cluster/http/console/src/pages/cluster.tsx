@@ -6,6 +6,7 @@ import { Table } from "../components/table";
 import { count, time } from "../format";
 import { usePoll } from "../poll";
 import { link } from "../route";
+import { Resources } from "./resources";
 import { RingPanel } from "./ring";
 
 export function ClusterPage(): JSX.Element {
@@ -51,6 +52,7 @@ export function ClusterPage(): JSX.Element {
           ]}
         />
       </Panel>
+      <Resources />
       <div class="columns wide-first">
         <RingPanel />
         <Panel title="Masters" note={masters.data && `Raft term ${masters.data.term}`}>

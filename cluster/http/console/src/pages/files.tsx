@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type ApiError, call, hasToken, send, toApiError, urlOf } from "../api/client";
+import { type ApiError, call, hasToken, queryAsText, send, toApiError, urlOf } from "../api/client";
 import type { Column, FileEntry, Row } from "../api/types";
 import { Failure, Panel, PollFailure } from "../components/parts";
 import { Table } from "../components/table";
@@ -94,10 +94,7 @@ type Content = { text: string; isCut: boolean } | { columns: Column[]; rows: Row
 async function preview(path: string, signal: AbortSignal): Promise<Content> {
   if (/\.(parquet|(csv|jsonl?)\.(gz|zst))$/.test(path)) {
     const sql = `SELECT * FROM 'sdfs://${path.replaceAll("'", "''")}' LIMIT ${PREVIEW_ROWS}`;
-    return call("statements", {
-      body: { sql, strings: true, settings: { "execution.runtime-mode": "batch" } },
-      signal,
-    });
+    return queryAsText(sql, signal);
   }
   const response = await send("files/content", {
     query: { path, limit: PREVIEW_BYTES + 1 },

@@ -53,13 +53,19 @@ export function extend(history: History | undefined, job: JobDetails): History {
   };
 }
 
+/** Returns a stage as it was at the start of the window, unless there is only one sample. */
+export function earlierSample({ recent }: History, stage: Stage): Stage | undefined {
+  return recent.length > 1 ? recent[0]?.stages.find((it) => it.id === stage.id) : undefined;
+}
+
 /** Returns the load of a stage. For the first sample, it is the average of the whole attempt. */
-export function loadOf({ job, recent }: History, stage: Stage): StageLoad {
-  const before = recent.length > 1 ? recent[0]?.stages.find((it) => it.id === stage.id) : undefined;
+export function loadOf(history: History, stage: Stage): StageLoad {
+  const before = earlierSample(history, stage);
   const total = (it?: Stage): number => (it ? it.busy_ms + it.idle_ms + it.back_pressured_ms : 0);
   // The tasks' own clocks match their counters, which the time of the request does not.
   const elapsed = total(stage) - total(before);
-  if (job.state !== "running" || elapsed <= 0) return { backPressured: null, operators: [] };
+  if (history.job.state !== "running" || elapsed <= 0)
+    return { backPressured: null, operators: [] };
   const share = (now: number, then = 0): number => Math.max(now - then, 0) / elapsed;
   const operators = stage.operators.map((now, index) => {
     const then = before?.operators[index];

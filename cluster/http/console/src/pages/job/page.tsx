@@ -3,13 +3,15 @@ import { useState } from "preact/hooks";
 import { type ApiError, call, toApiError } from "../../api/client";
 import type { JobDetails, Session, Source } from "../../api/types";
 import { Chart } from "../../components/chart";
-import { Badge, Failure, Panel, PollFailure } from "../../components/parts";
+import { Badge, Failure, Figures, Panel, PollFailure } from "../../components/parts";
 import { Table } from "../../components/table";
 import { bytes, count, duration, time } from "../../format";
 import { usePoll } from "../../poll";
 import { link } from "../../route";
 import { type History, extend } from "./history";
+import { JobSql } from "./sql";
 import { Stages } from "./stages";
+import { Subtasks } from "./subtasks";
 
 /** The lag from which the split that holds back a watermark is pointed out. */
 const NOTABLE_LAG_MS = 15_000;
@@ -83,23 +85,17 @@ function Details({ history }: { history: History }): JSX.Element {
       {job.sources.map((source) => (
         <HeldWatermark job={job} source={source} />
       ))}
-      <dl class="figures">
-        {Object.entries(figures).map(([name, value]) => (
-          <div class="panel">
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
-      </dl>
+      <Figures figures={figures} />
       <div class="columns wide-first">
         <div class="stack">
           <Panel title="Operators" note="Lag is the clock minus the watermark">
             <Stages history={history} />
           </Panel>
+          <Subtasks history={history} />
           <Sources job={job} />
-          <Restarts job={job} />
         </div>
         <div class="stack">
+          <JobSql job={job} />
           <Panel title="Rows per second" note="since this page was opened">
             <Chart
               label="Rows per second"
@@ -108,6 +104,7 @@ function Details({ history }: { history: History }): JSX.Element {
             />
           </Panel>
           <Checkpoints history={history} />
+          <Restarts job={job} />
         </div>
       </div>
     </>

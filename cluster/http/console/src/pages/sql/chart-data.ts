@@ -2,7 +2,7 @@
 
 import type { Column, Row } from "../../api/types";
 import type { ChartData } from "../../components/chart";
-import { isNumeric } from "./result";
+import { isNumeric, isTime } from "./result";
 
 const BARS_MAX = 100;
 const SERIES_MAX = 12;
@@ -26,12 +26,12 @@ function toTime(text: string | null | undefined): number | null {
  */
 export function chartOf(columns: Column[], rows: Row[]): ChartData | string {
   const indices = columns.map((_, index) => index);
-  const isTime = (index: number): boolean => /^(TIMESTAMP|DATE)/.test(columns[index]?.type ?? "");
+  const times = indices.filter((index) => columns[index] && isTime(columns[index]));
   const numbers = indices.filter((index) => columns[index] && isNumeric(columns[index]));
-  const labels = indices.filter((index) => !numbers.includes(index) && !isTime(index));
+  const labels = indices.filter((index) => !numbers.includes(index) && !times.includes(index));
   const labelOf = (row: Row): string => labels.map((index) => row[index] ?? "NULL").join(", ");
   const nameOf = (index: number): string => columns[index]?.name ?? "";
-  const timeAxis = indices.find(isTime);
+  const timeAxis = times[0];
   if (numbers.length === 0) return "A chart needs a column of numbers.";
   if (timeAxis === undefined && (labels.length > 0 || numbers.length === 1 || rows.length === 1)) {
     if (rows.length > BARS_MAX) return `A bar chart has at most ${BARS_MAX} rows.`;

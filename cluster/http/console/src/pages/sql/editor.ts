@@ -21,23 +21,18 @@ import { Compartment } from "@codemirror/state";
 import { EditorView, keymap, lineNumbers, placeholder } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import type { ErrorBody } from "../../api/types";
-
-/** The names that can be completed: the columns of each table, and the functions. */
-export interface Names {
-  tables: Record<string, string[]>;
-  functions: string[];
-}
+import type { Names } from "./names";
 
 const KEYWORDS = `add after all alter analyze and array as asc asof between by case cast comment conflict create cross
   current default define delete desc describe descriptor distinct drop else end enforced except exists explain false
   filter first flush following for freshness from full function group having if in index inner insert intersect interval
   into is job jobs join key last lateral left like limit match_recognize materialized measures metadata not null nulls
   of offset on or order outer over overwrite partition partitioned pattern preceding primary range replace returning
-  right row rows second minute hour day select set show stop subscribe system_time table tables temporary then true
+  right row rows second minute hour day select set show sink stop subscribe system_time table tables temporary then true
   truncate unbounded union unnest update using values view views watermark when where window with within`;
 const TYPES =
   "bigint boolean bytes date decimal double float int map smallint string time timestamp timestamp_ltz tinyint varchar";
-const DIALECT = SQLDialect.define({
+export const DIALECT = SQLDialect.define({
   ...PostgreSQL.spec,
   keywords: KEYWORDS.split(/\s+/).join(" "),
   types: TYPES,
@@ -102,11 +97,17 @@ export class Editor {
       ),
     ];
     this.view = new EditorView({ doc: text, extensions, parent: root, root });
-    this.complete({ tables: {}, functions: [] });
+    this.complete({ tables: [], functions: [] });
   }
 
-  complete({ tables, functions }: Names): void {
-    const calls = functions.map((label) => ({ label, type: "function", boost: -2 }));
+  complete(names: Names): void {
+    const tables = Object.fromEntries(
+      names.tables.map(({ schema, name, columns }) => [
+        schema === "public" ? name : `${schema}.${name}`,
+        columns.map((it) => it.name),
+      ]),
+    );
+    const calls = names.functions.map((label) => ({ label, type: "function", boost: -2 }));
     const words = (source: CompletionSource): CompletionSource =>
       ifNotIn(["String", "LineComment", "BlockComment", "."], source);
     const columns: CompletionSource = (context) => {
@@ -124,6 +125,22 @@ export class Editor {
     this.view.dispatch({
       effects: this.completion.reconfigure(autocompletion({ override, icons: false })),
     });
+  }
+
+  text(): string {
+    return this.view.state.doc.toString();
+  }
+
+  /** Replaces the selection, or inserts at the cursor. */
+  insert(text: string): void {
+    this.view.dispatch(this.view.state.replaceSelection(text));
+    this.view.focus();
+  }
+
+  /** Replaces the whole text. Undo restores it. */
+  replace(text: string): void {
+    this.view.dispatch({ selection: { anchor: 0, head: this.view.state.doc.length } });
+    this.insert(text);
   }
 
   /** Returns the selection, or else the whole text. Blanks before it keep its lines and columns. */

@@ -1,7 +1,7 @@
 // Rewrites SQL so that running it shows a plan and changes nothing outside its session.
 
 import type { ErrorBody } from "../../api/types";
-import { type Statement, split } from "./statements";
+import { preparesSession, split } from "./statements";
 
 export interface Explained {
   sql: string;
@@ -35,11 +35,4 @@ export function explain(text: string): Explained {
     }
   };
   return { sql: sql + text.slice(copied), relocate };
-}
-
-function preparesSession({ tokens }: Statement): boolean {
-  const head = tokens.slice(0, 5).join(" ");
-  // CREATE TEMPORARY TABLE AS writes the rows of its query.
-  if (/^CREATE (OR REPLACE )?TEMPORARY TABLE /.test(head)) return !tokens.includes("AS");
-  return /^(SET|RESET|USE|CREATE (OR REPLACE )?TEMPORARY (VIEW|FUNCTION))( |$)/.test(head);
 }

@@ -1,149 +1,90 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { query } from "../../api/client";
-import { Badge, Failure } from "../../components/parts";
 import { download } from "../../download";
-import { count, identifier, plural } from "../../format";
+import { identifier } from "../../format";
 import { usePoll } from "../../poll";
 import { link } from "../../route";
-import { csvOf } from "./csv";
-import { Editor, type Names } from "./editor";
-import { ROWS_MAX } from "./result";
-import { ResultChart, ResultTable } from "./result-view";
-import { type Run, useRunner } from "./run";
+import { Editor } from "./editor";
+import type { History } from "./history";
+import { type Names, loadNames } from "./names";
+import { Outcome } from "./outcome";
+import { useRunner } from "./run";
+import { SidePanel } from "./side-panel";
 
-/** The text is kept for the tab only, because it may have passwords. */
-const TEXT_KEY = "rainstorm.sql";
-
-async function loadNames(signal: AbortSignal): Promise<Names> {
-  type Relation = { schema_name: string; name: string; columns: { name: string }[] };
-  const [relations, functions] = await Promise.all([
-    query<Relation>("SELECT schema_name, name, `columns` FROM rainstorm.relations", { signal }),
-    query<{ name: string }>("SELECT name FROM rainstorm.functions", { signal }),
-  ]);
-  const tables = relations.map(({ schema_name, name, columns }): [string, string[]] => [
-    schema_name === "public" ? name : `${schema_name}.${name}`,
-    columns.map((it) => it.name),
-  ]);
-  return { tables: Object.fromEntries(tables), functions: functions.map((it) => it.name) };
+interface Props {
+  /** A statement from a link. It is only shown, and running it is up to the user. */
+  given: string | null;
+  history: History;
 }
 
-/** A statement from a link is only shown. Running it is up to the user. */
-export function SqlPage({ given }: { given: string | null }): JSX.Element {
+export function SqlPage({ given, history }: Props): JSX.Element {
   const element = useRef<HTMLDivElement>(null);
   const editor = useRef<Editor | null>(null);
   const { run, start, stop } = useRunner();
   const [catalogVersion, setCatalogVersion] = useState(0);
-  const { data: names } = usePoll(loadNames, [catalogVersion], { intervalMs: null });
+  const { data } = usePoll(loadNames, [catalogVersion], { intervalMs: null });
+  // The side panel keeps its content while the names are loaded again.
+  const lastNames = useRef<Names | undefined>(undefined);
+  const names = (lastNames.current = data ?? lastNames.current);
   const execute = async (isPlan: boolean): Promise<void> => {
+    const sql = editor.current?.statements() ?? "";
     editor.current?.mark();
-    const { error, notes } = await start(editor.current?.statements() ?? "", isPlan);
+    history.add(sql, false);
+    const { error, notes } = await start(sql, { isPlan, onAccepted: () => history.add(sql, true) });
     editor.current?.mark(error?.body);
-    if (notes.some((note) => !note.isWarning)) setCatalogVersion((version) => version + 1);
+    if (error || notes.some((note) => !note.isWarning)) setCatalogVersion((version) => version + 1);
   };
   useEffect(() => {
     if (!element.current) return;
-    const text = given ?? sessionStorage.getItem(TEXT_KEY) ?? "";
-    const keep = (text: string): void => sessionStorage.setItem(TEXT_KEY, text);
+    const keep = (text: string): void => void (history.draft = text);
+    const text = given ?? history.draft;
     editor.current = new Editor(element.current, text, () => void execute(false), keep);
     return () => editor.current?.destroy();
   }, []);
   useEffect(() => names && editor.current?.complete(names), [names]);
+  const save = (): void => download("query.sql", new Blob([editor.current?.text() ?? ""]));
   return (
     <>
       <div class="toolbar">
         <h1>SQL</h1>
         <span class="spacer" />
-        <span class="muted">
+        <span class="muted wide-only">
           Ctrl+Enter runs the selection or all statements. Ctrl+Space completes.
         </span>
         <button class="primary" onClick={() => void execute(false)}>
           Run
         </button>
         <button onClick={() => void execute(true)}>Explain</button>
-        <button disabled={run?.state !== "running"} onClick={stop}>
+        <button disabled={run?.state !== "running" && run?.state !== "reconnecting"} onClick={stop}>
           Stop
         </button>
+        <button onClick={save}>Save SQL</button>
       </div>
-      <div class="panel editor" ref={element} />
-      {run ? <Outcome run={run} /> : <Suggestions names={names} />}
+      <div class="columns with-side">
+        <div class="stack">
+          <div class="panel editor" ref={element} />
+          {run ? <Outcome run={run} fileName="result" /> : <Suggestions names={names} />}
+        </div>
+        <SidePanel
+          tables={names?.tables}
+          history={history}
+          onInsert={(text) => editor.current?.insert(text)}
+          onRecall={(text) => editor.current?.replace(text)}
+        />
+      </div>
     </>
   );
 }
 
 function Suggestions({ names }: { names?: Names }): JSX.Element | null {
-  const tables = Object.keys(names?.tables ?? {}).filter((name) => !name.includes("."));
+  const tables = names?.tables.filter((it) => it.schema === "public") ?? [];
   if (tables.length === 0) return null;
   return (
     <p class="suggestions muted">
       Start with a table:
-      {tables.slice(0, 12).map((name) => (
+      {tables.slice(0, 12).map(({ name }) => (
         <a href={link("sql", { text: `SELECT * FROM ${identifier(name)}` })}>{name}</a>
       ))}
     </p>
-  );
-}
-
-function Outcome({ run }: { run: Run }): JSX.Element {
-  const { state, result, notes, error, isPlan, statementCount } = run;
-  const [view, setView] = useState("Table");
-  const rows = result?.rows() ?? [];
-  const View = view === "Chart" ? ResultChart : ResultTable;
-  const { bounded, changes } = result?.announcement ?? {};
-  const order =
-    bounded || changes
-      ? ""
-      : result && result.received > rows.length
-        ? `, the newest of ${count(result.received)}`
-        : ", newest first";
-  return (
-    <>
-      <Failure error={error}>
-        {!isPlan && statementCount > 1 && (
-          <div>Any statements before the one that failed may have taken effect.</div>
-        )}
-      </Failure>
-      {notes.map(({ isWarning, text }) => (
-        <div class={isWarning ? "notice warn" : "notice"}>{text}</div>
-      ))}
-      {result?.isFull && (
-        <div class="notice warn">
-          The query was stopped, because the page keeps at most {count(ROWS_MAX)} rows.
-        </div>
-      )}
-      <div class="toolbar">
-        <span role="status">
-          <Badge state={state} />
-        </span>
-        {result && !isPlan && (
-          <>
-            <span class="muted">
-              {plural(rows.length, "row")}
-              {order}
-            </span>
-            <span class="spacer" />
-            {["Table", "Chart"].map((name) => (
-              <button aria-pressed={view === name} onClick={() => setView(name)}>
-                {name}
-              </button>
-            ))}
-            <button onClick={() => download("result.csv", csvOf(result.columns, rows))}>
-              Download CSV
-            </button>
-          </>
-        )}
-      </div>
-      {result && (
-        <div class="panel">
-          {isPlan ? (
-            <pre aria-label="Plan" tabIndex={0}>
-              {rows.map((row) => row.join("\n")).join("\n")}
-            </pre>
-          ) : (
-            <View columns={result.columns} rows={rows} />
-          )}
-        </div>
-      )}
-    </>
   );
 }

@@ -16,7 +16,11 @@ interface Props {
   rows: Row[];
 }
 
-export function ResultTable({ columns, rows }: Props): JSX.Element {
+export function ResultTable({
+  columns,
+  rows,
+  label = "Result",
+}: Props & { label?: string }): JSX.Element {
   const [limit, setLimit] = useState(PAGE_ROWS);
   const cells = columns.map((column, index): TableColumn<Row> => [
     column.name,
@@ -25,7 +29,7 @@ export function ResultTable({ columns, rows }: Props): JSX.Element {
   ]);
   return (
     <div class="result">
-      <Table label="Result" columns={cells} rows={rows.slice(0, limit)} empty="No rows." />
+      <Table label={label} columns={cells} rows={rows.slice(0, limit)} empty="No rows." />
       {rows.length > limit && (
         <p class="empty">
           {count(limit)} of {count(rows.length)} rows are shown.{" "}

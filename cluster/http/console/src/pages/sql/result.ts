@@ -9,6 +9,10 @@ export function isNumeric({ type }: Column): boolean {
   return /^(TINYINT|SMALLINT|INT|BIGINT|FLOAT|DOUBLE|DECIMAL)/.test(type);
 }
 
+export function isTime({ type }: Column): boolean {
+  return /^(TIMESTAMP|DATE)/.test(type);
+}
+
 export class Result {
   readonly columns: Column[];
   /** The number of rows or changes that have arrived. */
@@ -48,27 +52,51 @@ export class Result {
     const rows = [...this.copies.values()].flatMap(({ row, count }) =>
       Array<Row>(Math.max(count, 0)).fill(row),
     );
-    // Sorting by all columns keeps a row in its place while its aggregates change.
-    const keys = [
-      ...order_by.map((key) => ({ ...key, column: key.column - 1 })),
-      ...this.columns.map((_, column) => ({ column, descending: false, nulls_first: false })),
-    ];
-    return rows.sort((one, other) =>
-      keys.reduce((order, key) => order || this.compare(key, one, other), 0),
+    return sorted(
+      this.columns,
+      rows,
+      order_by.map((key) => ({ ...key, column: key.column - 1 })),
     );
   }
+}
 
-  private compare({ column, descending, nulls_first }: SortKey, one: Row, other: Row): number {
-    const [left, right, described] = [
-      one[column] ?? null,
-      other[column] ?? null,
-      this.columns[column],
-    ];
-    if (left === right) return 0;
-    if (left === null || right === null) return (left === null) === nulls_first ? -1 : 1;
-    const order =
-      (described && isNumeric(described) && Number(left) - Number(right)) ||
-      (left < right ? -1 : 1);
-    return descending ? -order : order;
+/** The current rows of a relation, from the changes that SUBSCRIBE returns. */
+export class SubscribedResult extends Result {
+  constructor(announcement: Announcement) {
+    const columns = withoutTimestamp(announcement.columns);
+    // If the rows begin with a time, as windows do, the newest come first.
+    const isByTime = columns[1] && isTime(columns[1]);
+    const order_by = isByTime ? [{ column: 1, descending: true, nulls_first: false }] : [];
+    super({ ...announcement, changes: true, columns, order_by });
   }
+
+  override add(changes: Row[]): void {
+    super.add(changes.filter(([op]) => op !== "progress").map(withoutTimestamp));
+  }
+}
+
+/** Removes the column after `op`, which has the timestamp or the checkpoint of a change. */
+function withoutTimestamp<T>(columns: T[]): T[] {
+  return columns.toSpliced(1, 1);
+}
+
+/** Sorts by the keys and then by all columns, which keeps a row in place while its aggregates change. */
+export function sorted(columns: Column[], rows: Row[], keys: SortKey[]): Row[] {
+  const all = [
+    ...keys,
+    ...columns.map((_, column) => ({ column, descending: false, nulls_first: false })),
+  ];
+  return rows.toSorted((one, other) =>
+    all.reduce((order, key) => order || compare(columns, key, one, other), 0),
+  );
+}
+
+function compare(columns: Column[], key: SortKey, one: Row, other: Row): number {
+  const { column, descending, nulls_first } = key;
+  const [left, right, described] = [one[column] ?? null, other[column] ?? null, columns[column]];
+  if (left === right) return 0;
+  if (left === null || right === null) return (left === null) === nulls_first ? -1 : 1;
+  const order =
+    (described && isNumeric(described) && Number(left) - Number(right)) || (left < right ? -1 : 1);
+  return descending ? -order : order;
 }

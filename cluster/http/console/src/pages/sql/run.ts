@@ -3,9 +3,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, toApiError } from "../../api/client";
 import { follow } from "../../api/stream";
+import { type SubscriptionEvent, subscribe } from "../../api/subscription";
 import { explain } from "./explain";
-import { Result } from "./result";
+import { Result, SubscribedResult } from "./result";
 import { split } from "./statements";
+import { type Subscription, subscriptionOf } from "./subscription";
 
 const RENDER_INTERVAL_MS = 200;
 const NOTES_MAX = 50;
@@ -13,15 +15,23 @@ const NOTES_MAX = 50;
 export interface Run {
   isPlan: boolean;
   statementCount: number;
-  state: "running" | "finished" | "stopped" | "failed";
+  state: "running" | "reconnecting" | "finished" | "stopped" | "failed";
   result?: Result;
+  /** The changes of a subscription as they have arrived. `result` has their sum. */
+  changes?: Result;
   notes: { isWarning: boolean; text: string }[];
   error?: ApiError;
 }
 
+interface RunOptions {
+  isPlan?: boolean;
+  /** Is called once the server has announced a result, or has finished without one. */
+  onAccepted?: () => void;
+}
+
 export interface Runner {
   run?: Run;
-  start: (sql: string, isPlan: boolean) => Promise<Run>;
+  start: (sql: string, options?: RunOptions) => Promise<Run>;
   stop: () => void;
 }
 
@@ -30,10 +40,14 @@ export function useRunner(): Runner {
   const current = useRef<AbortController | null>(null);
   const stop = (): void => current.current?.abort();
   useEffect(() => stop, []);
-  const start = async (sql: string, isPlan: boolean): Promise<Run> => {
+  const start = async (
+    sql: string,
+    { isPlan = false, onAccepted }: RunOptions = {},
+  ): Promise<Run> => {
     stop();
     const controller = (current.current = new AbortController());
     const explained = isPlan ? explain(sql) : undefined;
+    const subscription = isPlan ? undefined : subscriptionOf(sql);
     const run: Run = { isPlan, statementCount: split(sql).length, state: "running", notes: [] };
     let timer: number | undefined;
     const render = (): void => {
@@ -42,17 +56,17 @@ export function useRunner(): Runner {
     };
     render();
     try {
-      for await (const { name, data } of follow(explained?.sql ?? sql, controller.signal)) {
-        if (name === "columns") run.result = new Result(data);
-        else if (name === "rows") run.result?.add(data);
-        else
-          run.notes = [...run.notes, { isWarning: name === "warning", text: data.message }].slice(
-            -NOTES_MAX,
-          );
+      const events = subscription
+        ? subscribe(sql, subscription.sqlToRepeat, controller.signal)
+        : follow(explained?.sql ?? sql, controller.signal);
+      for await (const event of events) {
+        if (event.name === "columns" && !run.result && !run.changes) onAccepted?.();
+        apply(event, run, subscription);
         if (run.result?.isFull) controller.abort();
         controller.signal.throwIfAborted();
         timer ??= window.setTimeout(render, RENDER_INTERVAL_MS);
       }
+      if (!run.result && !run.changes) onAccepted?.();
       run.state = "finished";
     } catch (error) {
       run.state = controller.signal.aborted ? "stopped" : "failed";
@@ -63,4 +77,27 @@ export function useRunner(): Runner {
     return run;
   };
   return { run: shown, start, stop };
+}
+
+function apply({ name, data }: SubscriptionEvent, run: Run, subscription?: Subscription): void {
+  const note = (isWarning: boolean, text: string): void => {
+    run.notes = [...run.notes, { isWarning, text }].slice(-NOTES_MAX);
+  };
+  run.state = name === "interrupted" ? "reconnecting" : "running";
+  if (name === "columns" && subscription) {
+    if (run.changes && !subscription.hasSnapshot)
+      note(
+        true,
+        "The subscription could not be resumed. It has started again, and skipped changes.",
+      );
+    run.changes = new Result(data);
+    if (subscription.hasSnapshot) run.result = new SubscribedResult(data);
+  } else if (name === "columns") {
+    run.result = new Result(data);
+  } else if (name === "rows") {
+    run.result?.add(data);
+    run.changes?.add(data);
+  } else if (name === "message" || name === "warning") {
+    note(name === "warning", data.message);
+  }
 }

@@ -3,6 +3,8 @@
 export interface Statement {
   /** The offset of its first token in the text. */
   start: number;
+  /** The offset after its last token. */
+  end: number;
   /** Its tokens outside parentheses, in upper case. Strings and names keep their quotes. */
   tokens: string[];
 }
@@ -31,12 +33,21 @@ export function split(sql: string): Statement[] {
       depth = 0;
       continue;
     }
-    if (!current) statements.push((current = { start: index, tokens: [] }));
+    if (!current) statements.push((current = { start: index, end: index, tokens: [] }));
+    current.end = index + token.length;
     if (token === "(") depth += 1;
     else if (token === ")") depth -= 1;
     else if (depth <= 0) current.tokens.push(token.toUpperCase());
   }
   return statements;
+}
+
+/** Returns whether a statement changes nothing outside its session. */
+export function preparesSession({ tokens }: Statement): boolean {
+  const head = tokens.slice(0, 5).join(" ");
+  // CREATE TEMPORARY TABLE AS writes the rows of its query.
+  if (/^CREATE (OR REPLACE )?TEMPORARY TABLE /.test(head)) return !tokens.includes("AS");
+  return /^(SET|RESET|USE|CREATE (OR REPLACE )?TEMPORARY (VIEW|FUNCTION))( |$)/.test(head);
 }
 
 /** Returns whether a semicolon now separates the INSERTs of a statement set. */

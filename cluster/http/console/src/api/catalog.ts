@@ -1,0 +1,74 @@
+// Reads the tables, views and sinks, with the state of those that a job maintains.
+
+import { identifier } from "../format";
+import { ApiError, query } from "./client";
+
+/** A table, a view or a sink. They share their names. */
+export interface Relation {
+  /** It has the schema before a dot, unless that is `public`. */
+  name: string;
+  kind: "table" | "view" | "materialized view" | "sink";
+  connector: string | null;
+  comment: string | null;
+  owner: string | null;
+  depends_on: string[];
+  /** Only materialized views and sinks have one. */
+  status?: Status;
+}
+export interface Status {
+  state: string;
+  lag_ms: number | null;
+  freshness_ms?: number;
+  job_id: string | null;
+  error: string | null;
+}
+interface Sink extends Status {
+  name: string;
+  relation: string;
+  connector: string;
+  job: string | null;
+}
+
+const RELATIONS = `SELECT
+    CASE schema_name WHEN 'public' THEN name ELSE schema_name || '.' || name END AS name,
+    kind, connector, comment, owner, depends_on
+  FROM rainstorm.relations WHERE kind <> 'system view' ORDER BY 1`;
+const VIEWS = `SELECT name, state, lag_ms, freshness_ms, job_id, error
+  FROM rainstorm.materialized_views`;
+
+export async function loadRelations(signal: AbortSignal): Promise<Relation[]> {
+  const [relations, views, sinks] = await Promise.all([
+    query<Relation>(RELATIONS, { signal }),
+    query<Status & { name: string }>(VIEWS, { signal }).catch(noneIfDenied),
+    query<Sink>("SHOW SINKS", { signal }).catch(noneIfDenied),
+  ]);
+  return [
+    ...relations.map((it) => ({ ...it, status: views.find(({ name }) => name === it.name) })),
+    ...sinks.map(({ name, relation, connector, job, ...status }): Relation => ({
+      name,
+      kind: "sink",
+      connector,
+      comment: null,
+      owner: null,
+      depends_on: [relation],
+      status: { ...status, job_id: job },
+    })),
+  ];
+}
+
+/** Returns the CREATE statement, in which the server has masked the passwords. */
+export async function loadDefinition(relation: Relation, signal: AbortSignal): Promise<string> {
+  const sql = `SHOW CREATE ${target(relation)}`;
+  return (await query<{ sql: string }>(sql, { signal }))[0]?.sql ?? "";
+}
+
+/** Names a relation as ALTER and SHOW CREATE do. */
+export function target({ kind, name }: Relation): string {
+  return `${kind.toUpperCase()} ${identifier(name)}`;
+}
+
+/** A user with the role `none` may read its relations, but not their state. */
+function noneIfDenied(error: unknown): never[] {
+  if (error instanceof ApiError && error.body.code === "permission_denied") return [];
+  throw error;
+}
