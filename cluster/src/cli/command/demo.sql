@@ -22,16 +22,26 @@ SELECT ts, quantity,
   quantity * ARRAY[18, 95, 60, 22, 35, 12][product_id] AS amount
 FROM orders;
 
-CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_by_product AS
+CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_by_product
+COMMENT 'All orders since the demo began' AS
 SELECT product, COUNT(*) AS orders, SUM(amount) AS revenue FROM sales GROUP BY product;
 
-CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_per_window AS
+CREATE MATERIALIZED VIEW IF NOT EXISTS recent_revenue
+COMMENT 'The last 3 seconds: an order leaves the sum as time passes' AS
+SELECT product, SUM(amount) AS revenue FROM sales
+WHERE ts > LOCALTIMESTAMP - INTERVAL '3' SECOND
+GROUP BY product;
+
+CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_per_window
+COMMENT 'Windows of 2 seconds, kept for 10 minutes' AS
 SELECT window_start, city, SUM(amount) AS revenue
-FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '5' SECOND))
-GROUP BY window_start, window_end, city;
+FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '2' SECOND))
+GROUP BY window_start, window_end, city
+HAVING window_start > LOCALTIMESTAMP - INTERVAL '10' MINUTE;
 
 CREATE TABLE IF NOT EXISTS reviews (product STRING, stars INT)
 COMMENT 'POST rows to /api/v1/tables/reviews/rows' WITH ('connector' = 'http');
 
-CREATE MATERIALIZED VIEW IF NOT EXISTS ratings AS
+CREATE MATERIALIZED VIEW IF NOT EXISTS ratings
+COMMENT 'To fill it, POST {"product": "hat", "stars": 5} to /api/v1/tables/reviews/rows' AS
 SELECT product, COUNT(*) AS reviews, AVG(CAST(stars AS DOUBLE)) AS stars FROM reviews GROUP BY product;
