@@ -52,13 +52,15 @@
 
 mod compat;
 
-#[doc(hidden)]
-pub use rainstorm_core::postgres;
 pub use rainstorm_core::{
     Attempt, Epoch, Error, ErrorKind, Generation, JobId, Opaque, OperatorId, Result, RowKind,
     StageId, batch, escape, hash, option, row_kinds, secret, semantics, spawn_blocking, storage,
     time,
 };
+#[doc(hidden)]
+pub use rainstorm_core::{permissions, postgres};
+#[doc(hidden)]
+pub use rainstorm_runtime::python;
 pub use rainstorm_runtime::{batch_query, migration, operator, reject, state, task};
 
 pub use self::compat::{connector, format, function, graph, held, memory, views, wording};

@@ -64,6 +64,7 @@ pub mod passwords;
 mod planner;
 pub mod prepared;
 mod privileges;
+mod python;
 mod query;
 mod rejects;
 mod resolve;

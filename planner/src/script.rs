@@ -169,6 +169,8 @@ pub enum PipelineStep {
     ShowSources,
     /// Sets for how long a relation keeps its changes.
     SetHistory(Arc<Definition>, Duration),
+    /// Does nothing. The master checks the new function before the script begins.
+    CheckPython(Arc<rainstorm_core::python::PythonFunction>),
     /// SHOW HISTORY.
     ShowHistory(Arc<Definition>),
     /// Waits until a shared source has acted on the catalog.

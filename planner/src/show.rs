@@ -11,6 +11,7 @@ use arrow::compute::kernels::comparison;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use rainstorm_core::connector::DIALECT;
+use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_functions::Registry;
 
@@ -335,15 +336,43 @@ impl FunctionDefinition {
             .iter()
             .map(|(name, data_type)| format!("{} {}", identifier_sql(name), type_sql(data_type)))
             .collect();
-        format!(
-            "CREATE {}FUNCTION {}({}) RETURNS {}\nRETURN {}",
-            temporary(self.temporary),
-            identifier_sql(&self.name),
-            args.join(", "),
-            type_sql(&self.return_type),
-            expression_sql(&self.body)
-        )
+        let rest = match &self.python {
+            Some(function) => python_sql(function, &self.return_type),
+            None => {
+                format!("{}\nRETURN {}", type_sql(&self.return_type), expression_sql(&self.body))
+            }
+        };
+        let (temporary, name) = (temporary(self.temporary), identifier_sql(&self.name));
+        format!("CREATE {temporary}FUNCTION {name}({}) RETURNS {rest}", args.join(", "))
     }
+}
+
+/// Returns what follows RETURNS in the definition of a Python function.
+fn python_sql(function: &PythonFunction, result: &DataType) -> String {
+    let column =
+        |(name, kind): (&String, &DataType)| format!("{} {}", identifier_sql(name), type_sql(kind));
+    let mut clauses = vec![match (result, &function.columns[..]) {
+        (DataType::List(row), [only]) => format!("TABLE ({})", column((only, row.data_type()))),
+        (DataType::List(row), [_, ..]) if let DataType::Struct(fields) = row.data_type() => {
+            let columns = fields.iter().map(|field| column((field.name(), field.data_type())));
+            format!("TABLE ({})", columns.collect::<Vec<_>>().join(", "))
+        }
+        _ => type_sql(result),
+    }];
+    let flags = [
+        ("LANGUAGE PYTHON", true),
+        ("DETERMINISTIC", function.is_deterministic),
+        ("STRICT", function.is_strict),
+    ];
+    clauses.extend(flags.into_iter().filter(|flag| flag.1).map(|flag| flag.0.to_owned()));
+    let text = |text: &str| format!("'{}'", text.replace('\'', "''"));
+    let options: Vec<_> = function
+        .options
+        .iter()
+        .map(|(key, value)| format!("{} = {}", text(key), text(value)))
+        .collect();
+    clauses.extend((!options.is_empty()).then(|| format!("WITH ({})", options.join(", "))));
+    format!("{}\nAS {}", clauses.join(" "), text(&function.code))
 }
 
 fn temporary(temporary: bool) -> &'static str {

@@ -141,7 +141,7 @@ def check_that_a_tab_sees_its_writes(page):
 
 
 def test_the_editor_completes_explains_and_follows_queries(demo, page):
-    page.goto(demo.url)
+    page.goto(f"{demo.url}/#sql")
     expect(page.get_by_role("link", name="revenue_by_product")).to_be_visible()
     write(page, "SELECT * FROM ")
     page.keyboard.type("revenue_by_p")
@@ -187,33 +187,43 @@ GROUP BY window_start, window_end, city""",
     picture(page, "lines", 8000)
     page.get_by_role("link", name="Tables").click()
     wait_until(
-        "the queries end", lambda: sum(not it["ended_ms"] for it in demo.get("jobs")["jobs"]) == 3
+        "the queries end", lambda: sum(not it["ended_ms"] for it in demo.get("jobs")["jobs"]) == 4
     )
 
 
 def test_every_page_shows_the_demo(rainstorm, demo, page):
     page.goto(demo.url)
-    expect(page.get_by_role("link", name="Jobs")).to_be_visible()
-    for key in ("Tab", "Tab", "Tab", "Enter"):
+    first = rows(page, "revenue_by_product").first
+    expect(first).not_to_have_text(first.text_content())
+    picture(page, "live", 30_000)
+    for key in ("Tab", "Tab", "Tab", "Tab", "Enter"):
         page.keyboard.press(key)
-    expect(rows(page, "Jobs").filter(has_text="running")).to_have_count(3)
+    expect(rows(page, "Jobs").filter(has_text="running")).to_have_count(4)
     picture(page, "jobs", 1500)
     page.get_by_role("link", name="revenue_per_window").click()
     expect(rows(page, "Operators of stage").first).to_contain_text(re.compile(r"orders\D\d+"))
     expect(rows(page, "Checkpoints").filter(has_text="committed").first).to_be_visible()
+    expect(rows(page, "Subtasks of stage").first).to_contain_text("%")
+    expect(page.get_by_role("region", name="SQL")).to_contain_text("CREATE MATERIALIZED VIEW")
     picture(page, "job", 20_000)
 
     page.get_by_role("link", name="Tables").click()
     ratings = rows(page, "Tables and views").filter(has_text="ratings")
     expect(ratings).to_contain_text(re.compile(r"materialized view.*reviews.*running.*\d m?s"))
-    expect(page.get_by_role("group", name="Dependencies").locator("polyline")).to_have_count(4)
+    expect(page.get_by_role("group", name="Dependencies").locator("polyline")).to_have_count(5)
     ratings.get_by_role("link", name="ratings", exact=True).click()
     expect(rows(page, "Columns")).to_have_count(3)
-    picture(page, "tables")
+    result(demo.post("reviews", '{"product": "hat", "stars": 4}'))
+    expect(rows(page, "Result").locator("td")).to_have_text(["hat", "1", "4.0"])
+    for button, state in [("Suspend", "suspended"), ("Resume", "running")]:
+        page.get_by_role("button", name=button).click()
+        expect(page.locator(".toolbar .badge").first).to_have_text(state)
+    picture(page, "view")
 
     page.get_by_role("link", name="Cluster").click()
     expect(rows(page, "Storage nodes")).to_have_count(3)
     expect(rows(page, "Masters")).to_contain_text("leader")
+    expect(rows(page, "CPU and memory").first).to_contain_text(re.compile(r"\d%.*MiB"))
     picture(page, "cluster")
 
     (rainstorm.directory / "note.html").write_text(MARKUP)
@@ -334,7 +344,7 @@ def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):
     page.get_by_label("Password").fill("pässword")
     page.keyboard.press("Enter")
     expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(
-        ["SQL", "Jobs", "Tables"]
+        ["Live", "SQL", "Jobs", "Tables"]
     )
     run(page, "CREATE VIEW v AS SELECT 1")
     expect(page.get_by_role("alert")).to_contain_text("permission denied")

@@ -44,6 +44,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
+use rainstorm_engine::permissions::Permissions;
 use rainstorm_engine::secret::SecretKeys;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
@@ -85,6 +86,11 @@ pub fn main_in(
     };
     logging::init(format == StderrFormat::Json);
     rainstorm_node::register_connectors();
+    Permissions::change(|permissions| {
+        permissions.python_functions = arguments.python_functions;
+        permissions.python = arguments.python.clone().map(Into::into);
+        permissions.webhook_hosts.clone_from(&arguments.webhook_hosts);
+    });
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return CliError::io("cannot start the runtime", error).report(),

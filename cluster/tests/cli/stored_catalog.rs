@@ -162,7 +162,7 @@ async fn a_damaged_or_newer_document_is_refused_and_left_as_it_is() {
     for (text, cause) in [
         (format!("{HEADER}{{\"next_id\": 1,"), "malformed document: EOF"),
         (format!("{HEADER}{}", json!({"next_id": 2, "objects": twice})), "1 is not less than 1"),
-        ("-- rainstorm catalog 8\n{}".to_owned(), "version 8 of the format 'catalog'"),
+        ("-- rainstorm catalog 9\n{}".to_owned(), "version 9 of the format 'catalog'"),
     ] {
         data.put(&text).await;
         let ran = data.attempt("CREATE VIEW v AS SELECT 1 AS n").await;

@@ -4,6 +4,7 @@
 //!
 //! - [`graph`]: the job graph and the spec of each operator
 //! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
+//! - `python`, `permissions`: Python functions, and what the operator of a node allows
 //! - [`storage`], [`format`](mod@format), [`connector`]: object stores, and the traits and
 //!   registries of formats and connectors
 //! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
@@ -27,7 +28,11 @@ pub mod memory;
 mod opaque;
 pub mod option;
 #[doc(hidden)]
+pub mod permissions;
+#[doc(hidden)]
 pub mod postgres;
+#[doc(hidden)]
+pub mod python;
 pub mod secret;
 pub mod semantics;
 pub mod storage;

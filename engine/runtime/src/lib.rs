@@ -1,6 +1,7 @@
 //! Runs the tasks of a streaming job, or a batch query, in one process.
 //!
 //! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
+//! - `python`: the processes of Python functions
 //! - [`reject`]: rejected rows and dead letters
 //! - [`operator`]: the operators
 //! - [`state`], [`migration`]: operator state, and the checkpoints of earlier releases
@@ -9,6 +10,8 @@
 pub mod batch_query;
 pub mod migration;
 pub mod operator;
+#[doc(hidden)]
+pub mod python;
 pub mod reject;
 pub mod state;
 pub mod task;

@@ -51,6 +51,9 @@ impl Rights<'_> {
             Granted::Schemas(names) => {
                 names.iter().try_for_each(|name| self.check_owns_schema(name))
             }
+            Granted::Functions(_) => {
+                Err(only_admins(Span::empty(), "grant the calls of a function"))
+            }
             Granted::Roles(_) => Err(only_admins(Span::empty(), "manage roles")),
             Granted::Future { owners, .. } => {
                 owners.iter().try_for_each(|owner| self.check_is(owner))

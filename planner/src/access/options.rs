@@ -5,6 +5,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::format::message_formats;
 use rainstorm_core::option::{OptionSpec, OptionType};
+use rainstorm_core::permissions::Permissions;
 use rainstorm_core::secret::has_reference;
 use sqlparser::tokenizer::Span;
 
@@ -74,6 +75,11 @@ pub(super) fn check_option(key: &str, value: &str, span: Span) -> Checked {
     } else if key == "url" && value.starts_with("jdbc:") {
         // Its parameters can name a file.
         "name a database by its URL"
+    } else if key == "url" {
+        if Permissions::current().allows_webhook(value) {
+            return Ok(());
+        }
+        "make the nodes send HTTP requests to a host that --webhook-hosts does not list"
     } else if key.starts_with("s3.") || key.ends_with("url") {
         "make the nodes send HTTP requests"
     } else if property.is_some_and(|it| !PLAIN_PROPERTIES.contains(&it)) {

@@ -111,6 +111,9 @@ impl Rights<'_> {
         match statement {
             Statement::CreateTable(create) => self.check_create_table(create),
             Statement::CreateView(view) => check_tables(&*view.query),
+            Statement::CreateFunction(function) if function.python.is_some() => {
+                Err(only_admins(function.name.span, "create a Python function"))
+            }
             Statement::CreateFunction(function) => check_tables(&function.body),
             _ => Err(only_admins(Span::empty(), "define such an object")),
         }

@@ -77,6 +77,7 @@ use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
 use crate::privileges;
+use crate::python::PythonCall;
 use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
 use crate::session::QueryContext;
 use crate::settings::{Overflow, RuntimeMode};
@@ -416,6 +417,12 @@ impl ContextProvider for Binder<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
+        if let Some(own) = self.context.session.function(name)
+            && let Some(python) = &own.python
+        {
+            let parameters = own.args.iter().map(|(_, data_type)| data_type.clone()).collect();
+            return Some(PythonCall::function(python, parameters, own.return_type.clone()));
+        }
         self.context
             .functions
             .scalar(function_for(name, self.context.semantics()))

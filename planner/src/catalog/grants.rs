@@ -21,7 +21,7 @@ impl Privilege {
             Namespace::Relation => Self::ON_RELATIONS,
             Namespace::Schema => Self::ON_SCHEMAS,
             Namespace::Role => &[Self::Member],
-            Namespace::Function => &[],
+            Namespace::Function => &[Self::Execute],
         }
     }
 }

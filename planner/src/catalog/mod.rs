@@ -30,6 +30,7 @@ use rainstorm_core::connector::{
     SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
 };
 use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::Dialect;
 use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
@@ -391,6 +392,9 @@ pub struct FunctionDefinition {
     pub body: Opaque<Expr>,
     /// Whether the function is dropped when its session ends.
     pub temporary: bool,
+    /// Present if it is written in Python. It is then called and not inlined, and its body is NULL.
+    #[doc(hidden)]
+    pub python: Option<Arc<PythonFunction>>,
 }
 
 impl FunctionDefinition {

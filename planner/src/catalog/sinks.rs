@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_core::connector::{Connector, named};
 use serde::{Deserialize, Serialize};
 
 use super::attributes::SINK;
@@ -51,6 +52,13 @@ impl TableDefinition {
     #[must_use]
     pub fn sink_connector(&self) -> Option<String> {
         self.sink_target().map(|target| target.connector)
+    }
+
+    /// Returns whether it is a sink whose connector [notifies](Connector::notifies).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn notifies(&self) -> bool {
+        self.sink_connector().and_then(|name| named(&name)).is_some_and(Connector::notifies)
     }
 
     pub(crate) fn sink_target(&self) -> Option<SinkTarget> {

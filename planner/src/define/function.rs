@@ -33,6 +33,18 @@ pub(super) fn define_function(
         }
         fields.push(Field::new(&name.value, data_type.clone(), true));
     }
+    let args = create.args.iter().map(|(name, data_type)| (name.value.clone(), data_type.clone()));
+    let function = FunctionDefinition {
+        name: create.name.value.clone(),
+        args: args.collect(),
+        return_type: create.return_type.clone(),
+        body: body.clone().into(),
+        temporary: create.mode.temporary,
+        python: create.python.clone(),
+    };
+    if function.python.is_some() {
+        return Ok(function);
+    }
     let schema = Schema::new(fields);
     let body = resolve_returned(context, body, &schema, &create.return_type)?;
     let result = expression_type(context, &body, &schema)?;
@@ -49,14 +61,7 @@ pub(super) fn define_function(
     // A pin around the whole body must be the function's own, not that of a function that it calls.
     let body = if Pin::of_expr(&body).is_some() { Expr::Nested(Box::new(body)) } else { body };
     let body = if pin == Pin::IMPLICIT { body } else { pin.wrap(body) };
-    let args = create.args.iter().map(|(name, data_type)| (name.value.clone(), data_type.clone()));
-    Ok(FunctionDefinition {
-        name: create.name.value.clone(),
-        args: args.collect(),
-        return_type: create.return_type.clone(),
-        body: body.into(),
-        temporary: create.mode.temporary,
-    })
+    Ok(FunctionDefinition { body: body.into(), ..function })
 }
 
 /// Returns whether a body can be cast implicitly to the return type. Numbers convert to other

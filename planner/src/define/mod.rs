@@ -157,7 +157,8 @@ impl Definer<'_> {
         if layer_of(session) && !create.mode.or_replace {
             return exists(name, create.mode, "function");
         }
-        if self.checked && is_reserved(&name.value) {
+        let hides_built_in = create.python.is_some() && is_built_in(self.functions, &name.value);
+        if self.checked && (is_reserved(&name.value) || hides_built_in) {
             let message = format!("'{}' is the name of a built-in function", name.value);
             return Err(SqlError::at(SqlErrorCode::Exists, name.span, message).into());
         }

@@ -1,16 +1,21 @@
 //! Adds the row checks of sources, and the stages that write dead-letter tables.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
 use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
-use rainstorm_core::graph::{JobGraph, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage};
+use rainstorm_core::graph::{
+    JobGraph, OperatorSpec, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage,
+};
 use rainstorm_core::{OperatorId, StageId};
+use sqlparser::tokenizer::Span;
 
 use super::expr::physical;
 use super::node::sink::sink_of;
 use crate::catalog::TableDefinition;
+use crate::error::{fail, unsupported};
 use crate::rejects::{Check, Rejects};
 
 /// Makes a source reject the rows that fail these checks. It must read the columns that they use.
@@ -75,7 +80,20 @@ fn side_outputs<'a>(
         SinkTarget::Client => None,
     });
     let late = if graph.drops_late_rows(stage.id) { rejects.late_target()? } else { None };
+    let failed = stage.chain.iter().filter_map(|node| match &node.spec {
+        OperatorSpec::PythonCall(call) => call.function.dead_letter_table(),
+        _ => None,
+    });
+    let failed: BTreeSet<_> = failed.collect();
+    if failed.len() > 1 {
+        let message =
+            "calls of functions with different dead-letter tables are not supported in one stage";
+        return Err(fail(
+            unsupported(Span::empty(), message).with_help("give them the same table"),
+        ));
+    }
     let all = [
+        (SideOutput::Failed, failed.first().and_then(|name| rejects.target(name))),
         (SideOutput::Rejected, rejected.and_then(|name| rejects.target(name))),
         (SideOutput::Late, late),
         (SideOutput::Unwritable, unwritable.and_then(|name| rejects.target(name))),

@@ -26,6 +26,9 @@ pub(super) fn condition(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn Physic
 }
 
 fn guarded(expr: &Expr, schema: &DFSchema, asked: Demand) -> Result<Arc<dyn PhysicalExpr>> {
+    if let Some(call) = crate::python::first_call(expr) {
+        return Err(call.misplaced());
+    }
     let (properties, planning) = (ExecutionProps::new(), PhysicalPlanningContext::default());
     let expr = guard_expression(expr.clone(), schema, asked)?;
     create_physical_expr(&expr, schema, &properties, &planning)

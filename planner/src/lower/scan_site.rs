@@ -66,7 +66,7 @@ impl ScanSite {
                 let schema = projection.input.schema();
                 // The source computes a site's columns before it has a watermark.
                 if reads_watermark(plan)
-                    || projection.expr.iter().any(|expr| site.must_remember(expr))
+                    || projection.expr.iter().any(|expr| site.needs_operator(expr))
                     || site.repeats_work(&projection.expr, schema)
                     || projection.expr.iter().any(|expr| site.inlines_too_much(expr, schema))
                 {
@@ -104,7 +104,7 @@ impl ScanSite {
                 index.is_ok_and(|index| site.columns[index].is_volatile())
             };
             if holds_subquery(condition)
-                || site.must_remember(condition)
+                || site.needs_operator(condition)
                 || site.inlines_too_much(condition, schema)
                 || condition.column_refs().into_iter().any(is_volatile)
             {
@@ -118,9 +118,11 @@ impl ScanSite {
         Some(site)
     }
 
-    /// Returns whether the value of an expression must be stored for the retraction of its row.
-    fn must_remember(&self, expr: &Expr) -> bool {
-        expr.is_volatile() && self.table.emits_changes()
+    /// Returns whether the value of an expression must be stored for the retraction of its row, or
+    /// comes from Python.
+    fn needs_operator(&self, expr: &Expr) -> bool {
+        expr.is_volatile()
+            && (self.table.emits_changes() || crate::python::first_call(expr).is_some())
     }
 
     /// Replaces the plan's columns with their definitions over the table's columns.

@@ -29,11 +29,20 @@ impl StatementParser<'_> {
         }
         if self.next_is("AS") {
             let message = "functions written in another language are not supported";
+            if self.has_language_python() {
+                let message = "a Python function needs the types of its parameters and its result";
+                return Err(unsupported(name.span, message).with_help(
+                    "write CREATE FUNCTION f(x BIGINT) RETURNS BIGINT LANGUAGE PYTHON AS 'module.f'",
+                ));
+            }
             return Err(unsupported(self.parser.peek_token_ref().span, message)
                 .with_help("write CREATE FUNCTION f(x BIGINT) RETURNS BIGINT RETURN x + 1"));
         }
         let args = self.parse_parameters()?;
         self.expect("RETURNS")?;
+        if self.has_language_python() {
+            return self.parse_python_function(name, mode, args);
+        }
         let return_type = parse_type(&mut self.parser)?;
         let mut is_strict = self.parse_function_options()?;
         let mut body = if self.accept("AS") {
@@ -62,7 +71,14 @@ impl StatementParser<'_> {
                 None,
             );
         }
-        Ok(Statement::CreateFunction(CreateFunction { name, mode, args, return_type, body }))
+        Ok(Statement::CreateFunction(CreateFunction {
+            name,
+            mode,
+            args,
+            return_type,
+            body,
+            python: None,
+        }))
     }
 
     /// Parses `([name] type, …)`. A parameter without a name is named after its number.

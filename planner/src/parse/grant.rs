@@ -12,7 +12,7 @@ use crate::statement::{CatalogCommand, CreateMode, Grant, Granted, Listing, Stat
 /// The privileges for features that do not exist. They are accepted and have no effect.
 const IGNORED: [&str; 3] = ["REFERENCES", "TRIGGER", "MAINTAIN"];
 const SEQUENCES: &str = "an identity column needs only the privileges on its table";
-const FUNCTIONS: &str = "every user may call every function";
+const FUNCTIONS: &str = "every user may call every SQL function, and EXECUTE on a Python function is granted by its name";
 const DATABASE: &str = "every user may connect, and all other privileges are on schemas and tables";
 
 impl StatementParser<'_> {
@@ -77,8 +77,8 @@ impl StatementParser<'_> {
             self.parse_list(Self::parse_name).map(|_| Granted::Unrestricted(DATABASE))?
         } else if self.accept("SEQUENCE") {
             self.parse_list(Self::parse_name).map(|_| Granted::Unrestricted(SEQUENCES))?
-        } else if self.next_is("FUNCTION") {
-            return Err(self.refusal("a privilege on a function", FUNCTIONS));
+        } else if self.accept("FUNCTION") {
+            Granted::Functions(self.parse_list(Self::parse_function_name)?)
         } else {
             self.accept("MATERIALIZED");
             let _ = self.accept("TABLE") || self.accept("VIEW");
@@ -109,6 +109,15 @@ impl StatementParser<'_> {
         self.expect("ON")?;
         let on = self.parse_class()?.unwrap_or(Granted::Future { owners, schemas });
         self.parse_grantees(is_granted, privileges(&words, &on)?, on)
+    }
+
+    /// Parses the name of a function, and any types of its parameters, which tell nothing.
+    fn parse_function_name(&mut self) -> Result<Ident, SqlError> {
+        let name = self.parse_name()?;
+        if self.parser.peek_token_ref().token == Token::LParen {
+            self.parse_parameters()?;
+        }
+        Ok(name)
     }
 
     /// Parses TABLES, or the word for other objects, which it returns.
@@ -185,6 +194,7 @@ fn privileges(words: &[Ident], on: &Granted) -> Result<Vec<Privilege>, SqlError>
     let (all, kind) = match on {
         Granted::Unrestricted(_) => return Ok(Vec::new()),
         Granted::Schemas(_) => (Privilege::ON_SCHEMAS, "a schema"),
+        Granted::Functions(_) => (&[Privilege::Execute][..], "a function"),
         _ => (Privilege::ON_RELATIONS, "a table or view"),
     };
     let mut named = Vec::new();

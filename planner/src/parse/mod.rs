@@ -27,6 +27,7 @@ mod paths;
 pub(crate) mod pattern;
 pub(crate) mod pin;
 mod pipeline;
+mod python;
 mod qualified;
 mod query;
 mod schema;

@@ -230,7 +230,23 @@ impl ScriptPlanner<'_> {
                     names.iter().map(|name| self.granted_role(name, grantees, grant.is_granted));
                 (Namespace::Role, roles.collect::<Result<_, _>>()?)
             }
+            Granted::Functions(names) => (
+                Namespace::Function,
+                names.iter().map(|it| self.python_function(it)).collect::<Result<_, _>>()?,
+            ),
             Granted::Unrestricted(_) => (Namespace::Relation, Vec::new()),
+        })
+    }
+
+    /// Returns the exact name of a Python function of the shared catalog.
+    fn python_function(&self, name: &Ident) -> Result<String, SqlError> {
+        let Some(function) = self.session.catalog.function(&name.value) else {
+            let message = format!("there is no function '{}'", name.value);
+            return Err(SqlError::at(SqlErrorCode::UnknownFunction, name.span, message));
+        };
+        function.python.as_ref().map(|_| function.name.clone()).ok_or_else(|| {
+            unsupported(name.span, "a privilege on a SQL function is not supported")
+                .with_help("every user may call every SQL function")
         })
     }
 

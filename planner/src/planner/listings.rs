@@ -88,7 +88,7 @@ impl ScriptPlanner<'_> {
             .collect()
     }
 
-    /// Returns the grants on schemas, tables and views, and then the default privileges.
+    /// Returns the grants on schemas, relations and functions, and then the default privileges.
     fn grants(&self, user: &Holder) -> Vec<[String; 5]> {
         let (catalog, mut rows, mut future) =
             (self.session.catalog.shared(), Vec::new(), Vec::new());
@@ -108,7 +108,7 @@ impl ScriptPlanner<'_> {
         let schemas = catalog.schema_names().into_iter().map(|name| (Namespace::Schema, name));
         let relations =
             catalog.names_in(Namespace::Relation).into_iter().map(|it| (Namespace::Relation, it));
-        for (space, name) in schemas.chain(relations) {
+        for (space, name) in schemas.chain(relations).chain(self.python_functions()) {
             let Some(Access { owner, grants, defaults }) = catalog.access(space, name) else {
                 continue;
             };
@@ -133,7 +133,13 @@ impl ScriptPlanner<'_> {
             let held: Vec<_> = held.map(|privilege| privilege.name()).collect();
             (!held.is_empty()).then(|| [name, kind_of(space), &held.join(", ")].map(str::to_owned))
         };
-        schemas.chain(relations).filter_map(row).collect()
+        schemas.chain(relations).chain(self.python_functions()).filter_map(row).collect()
+    }
+
+    /// Returns the functions whose calls need a privilege.
+    fn python_functions(&self) -> impl Iterator<Item = (Namespace, &str)> {
+        let all = self.session.catalog.shared().functions();
+        all.filter(|it| it.python.is_some()).map(|it| (Namespace::Function, it.name.as_str()))
     }
 }
 

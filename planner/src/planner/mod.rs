@@ -42,7 +42,7 @@ use crate::passwords::Passwords;
 use crate::privileges::{Accounts, Needs};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_result;
-use crate::script::{RUN_ID, Script, Step, TimedStep};
+use crate::script::{PipelineStep, RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::statement::{
@@ -390,7 +390,14 @@ impl<'a> ScriptPlanner<'a> {
                 message
             }
             Statement::CreateView(create) => definer.create_view(session, create)?,
-            Statement::CreateFunction(create) => definer.create_function(session, create)?,
+            Statement::CreateFunction(create) => {
+                let message = definer.create_function(session, create)?;
+                if let Some(function) = create.python.clone().filter(|_| checked) {
+                    self.check_timeline("a Python function", create.name.span)?;
+                    self.push(Step::Pipeline(PipelineStep::CheckPython(function)));
+                }
+                message
+            }
             Statement::Drop(drop) => {
                 definer.check_droppable(session, drop)?;
                 define::drop(session, drop)?

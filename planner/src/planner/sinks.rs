@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_core::connector::SINK_DEAD_LETTER_TABLE;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
@@ -69,14 +70,18 @@ impl ScriptPlanner<'_> {
         let mut keys =
             vec![if is_key_declared { names(&create.key) } else { view.table.primary_key.clone() }];
         keys.extend((!is_key_declared && !keys[0].is_empty()).then(Vec::new));
-        let mut first_error = None;
+        let (mut record, mut first_error) = (view.record.clone(), None);
+        let letters = create.options.iter().filter(|it| it.key == SINK_DEAD_LETTER_TABLE.key);
+        let letters = letters.filter_map(|option| self.session.catalog.relation(&option.value));
+        record.relations.extend(letters.map(|table| table.name().to_owned()));
         for (takes_changes, key) in
             [true, false].into_iter().flat_map(|it| keys.iter().map(move |key| (it, key)))
         {
             let attempt = self.target_of(create, &view.table, key).and_then(|target| {
                 let mut table = TableDefinition::clone(&view.table);
                 table.set_sink_target(&SinkTarget { is_key_declared, takes_changes, ..target });
-                let sink = MaterializedView { table: Arc::new(table), ..view.clone() };
+                let sink = MaterializedView { table: Arc::new(table), ..view.clone() }
+                    .with_record(&record);
                 self.checked_job(&sink, create.name.span).map(|job| (sink, job))
             });
             match attempt {

@@ -14,7 +14,9 @@ use sqlparser::tokenizer::Span;
 pub use self::accounts::Accounts;
 pub(crate) use self::holder::{Holder, roles_of};
 pub use self::needs::Needs;
-pub(crate) use self::reading::{as_owner_of, as_user, check_read, is_visible, unrestricted};
+pub(crate) use self::reading::{
+    as_owner_of, as_user, check_call, check_read, is_visible, unrestricted,
+};
 use crate::error::{SqlError, SqlErrorCode};
 
 pub(crate) type Checked = Result<(), SqlError>;

@@ -7,11 +7,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{Checked, Holder, Needs};
-use crate::catalog::{Catalog, Namespace, Privilege, Relation, ViewDefinition};
+use crate::catalog::{Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition};
 use crate::user::Role;
 
 thread_local! {
     static READING: RefCell<Option<Reading>> = const { RefCell::new(None) };
+    /// The user who calls functions, unless that is an admin. A view lends nobody its owner's calls.
+    static CALLER: RefCell<Option<Rc<Holder>>> = const { RefCell::new(None) };
 }
 
 #[derive(Clone)]
@@ -25,26 +27,28 @@ struct Reading {
 
 /// Restores the earlier reader when it is dropped.
 #[must_use]
-pub(crate) struct ReadScope(Option<Reading>);
+pub(crate) struct ReadScope(Option<Reading>, Option<Rc<Holder>>);
 
 impl Drop for ReadScope {
     fn drop(&mut self) {
         READING.set(self.0.take());
+        CALLER.set(self.1.take());
     }
 }
 
 /// Applies the rights of a user to what is planned on this thread.
 pub(crate) fn as_user(user: Option<&Holder>, catalog: &Catalog, needs: &Needs) -> ReadScope {
-    ReadScope(READING.replace(user.filter(|it| it.role == Role::None).map(|user| {
+    let reading = READING.replace(user.filter(|it| it.role == Role::None).map(|user| {
         let (user, catalog) = (Rc::new(user.clone()), Rc::new(catalog.clone()));
         Reading { reader: Some(Rc::clone(&user)), user, needs: needs.clone(), catalog }
-    })))
+    }));
+    ReadScope(reading, CALLER.replace(user.cloned().map(Rc::new)))
 }
 
 fn with_reader(choose: impl FnOnce(&Rc<Holder>) -> Option<Rc<Holder>>) -> ReadScope {
     let outer = READING.with_borrow(Clone::clone);
     let inner = outer.map(|it| Reading { reader: it.reader.as_ref().and_then(choose), ..it });
-    ReadScope(READING.replace(inner))
+    ReadScope(READING.replace(inner), CALLER.with_borrow(Clone::clone))
 }
 
 /// Applies the rights of a view's owner. A temporary view has those of its session.
@@ -60,7 +64,22 @@ pub(crate) fn as_owner_of(view: &ViewDefinition) -> ReadScope {
 
 /// Lifts the checks, for planning whose rows the user does not get.
 pub(crate) fn unrestricted() -> ReadScope {
-    with_reader(|_| None)
+    let scope = with_reader(|_| None);
+    CALLER.set(None);
+    scope
+}
+
+/// Checks that a Python function may be called.
+pub(crate) fn check_call(function: &FunctionDefinition) -> Checked {
+    let may_call =
+        |caller: &Rc<Holder>| caller.has(Namespace::Function, &function.name, Privilege::Execute);
+    match CALLER.with_borrow(Clone::clone).filter(|caller| !may_call(caller)) {
+        Some(caller) => {
+            Err(caller
+                .lacking(&format!("has no EXECUTE privilege on function '{}'", function.name)))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Checks that a table or view may be read.

@@ -24,6 +24,7 @@ use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{check_source, enforces, source_options};
 use crate::lower::{add_checks, free_name, part_name, physical};
+use crate::python::called_functions;
 use crate::rejects::Rejects;
 use crate::rewrite::{
     JoinOrder, correlated, guard_plan, last_taken_number, nested_fields, optimize_batch,
@@ -293,6 +294,12 @@ fn optimized(plan: &LogicalPlan, order: JoinOrder) -> Result<LogicalPlan> {
 
 /// Rejects our extension nodes and sources of changes, which only the streaming engine supports.
 fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
+    if let Some(function) = called_functions(plan)?.first() {
+        let message =
+            format!("a call of the Python function '{}' is not supported here", function.name);
+        let help = "only SELECT, INSERT … SELECT and views run on workers, where Python does";
+        return Err(fail(unsupported(Span::empty(), message).with_help(help)));
+    }
     plan.apply_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some_and(|it| it.time != AsOf::Condition) {
             "a join FOR SYSTEM_TIME AS OF"

@@ -13,6 +13,7 @@ use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::inspect::describe;
 use crate::lower::Coverage;
+use crate::python::called_functions;
 use crate::settings::RuntimeMode;
 use crate::stream::{AsOf, Recognize, TemporalTable};
 use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
@@ -39,7 +40,7 @@ pub(super) struct Inputs {
     suits_batch: bool,
     /// Whether a table is a pipe or standard input.
     reads_pipe: bool,
-    /// Whether the query has a pattern or a source of changes, which the batch engine lacks.
+    /// Whether the query has a pattern, a Python function or a source of changes, which the batch engine lacks.
     needs_streaming: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
@@ -96,6 +97,9 @@ impl Inputs {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
+        if !called_functions(plan)?.is_empty() {
+            (inputs.needs_streaming, inputs.are_files) = (true, false);
+        }
         if inputs.unbounded.is_none() {
             inputs.ordered_calls = calls_over_changelogs(plan)?;
         }

@@ -16,7 +16,9 @@ use rainstorm_core::connector::{DEAD_LETTER_TABLE, ErrorPolicy, SINK_DEAD_LETTER
 
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlError, fail};
+use crate::python::called_functions;
 use crate::session::QueryContext;
+use crate::settings::LATE_ROWS_TABLE;
 
 /// An expression over a table's physical columns that must succeed for a row to be accepted.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,9 +59,21 @@ impl Rejects {
                 targets.push((name.clone(), target::of_option(context, table, key).map_err(fail)?));
             }
         }
+        for function in called_functions(plan)? {
+            if let Some(name) = function.dead_letter_table() {
+                let owner =
+                    format!("option '{}' of function '{}'", DEAD_LETTER_TABLE.key, function.name);
+                targets.push((
+                    name.to_owned(),
+                    target::unless_read(context, name, &owner, &reads).map_err(fail)?,
+                ));
+            }
+        }
         let late = context.session.settings.late_rows_table();
         let late = late.filter(|_| reads.iter().any(|it| has_watermark(context, it)));
-        let late = late.map(|name| target::of_late_rows(context, name, &reads));
+        let late = late.map(|name| {
+            target::unless_read(context, name, &format!("setting '{LATE_ROWS_TABLE}'"), &reads)
+        });
         Ok(Self { checks: checks::of_plan(context, plan, &reads)?, targets, late })
     }
 

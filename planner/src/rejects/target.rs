@@ -10,7 +10,6 @@ use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::inspect::{awaits_watermark, describe, overlap};
 use crate::session::QueryContext;
-use crate::settings::LATE_ROWS_TABLE;
 
 type Target = Result<Arc<TableDefinition>, SqlError>;
 
@@ -32,18 +31,18 @@ pub(super) fn of_option(context: QueryContext<'_>, table: &TableDefinition, key:
     find(context, name, &owner)
 }
 
-/// Returns the table for the late rows of a query that reads `reads`.
-pub(super) fn of_late_rows(
+/// Returns the table that `owner` names for the late or failed rows of a query that reads `reads`.
+pub(super) fn unless_read(
     context: QueryContext<'_>,
     name: &str,
+    owner: &str,
     reads: &[Arc<TableDefinition>],
 ) -> Target {
-    let owner = format!("setting '{LATE_ROWS_TABLE}'");
     let target = context.session.table(name);
     let read = target.and_then(|it| Some((reads.iter().find(|read| is_same(read, it))?, it)));
     match read {
-        Some((read, target)) => Err(cycle(&owner, &[&read.name, &target.name])),
-        None => find(context, name, &owner),
+        Some((read, target)) => Err(cycle(owner, &[&read.name, &target.name])),
+        None => find(context, name, owner),
     }
 }
 

@@ -126,6 +126,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                     rename(function);
                 }
                 self.resolver.function_name(function);
+                self.resolver.python_call(function);
                 self.resolver.distinct_rows(function);
                 self.resolver.of_single_values(function);
                 quote_unit(function);

@@ -15,6 +15,7 @@ mod names;
 mod output;
 mod pattern;
 mod postgres;
+mod python;
 mod relation;
 mod scope;
 mod select;
@@ -217,7 +218,9 @@ impl<'a> Resolver<'a> {
 
     /// Creates a resolver that starts with the errors for unsupported syntax in `node`.
     fn over<T: Visit>(context: QueryContext<'a>, node: &T) -> Self {
-        Self { errors: unsupported::unsupported(node), ..Self::new(context) }
+        let new = Self::new(context);
+        let errors = unsupported::unsupported(node, &|it| new.python_rows(it).is_some());
+        Self { errors, ..new }
     }
 
     fn finish<T>(mut self, node: T) -> Result<T, SqlErrors> {

@@ -18,8 +18,11 @@ use crate::parse::json::as_keywords;
 use crate::visit::visit;
 
 /// Returns an error for each unsupported construct in a statement.
-pub(super) fn unsupported<T: Visit>(node: &T) -> Vec<SqlError> {
-    let mut refusals = Refusals::default();
+pub(super) fn unsupported<T: Visit>(
+    node: &T,
+    is_python_call: &dyn Fn(&TableFactor) -> bool,
+) -> Vec<SqlError> {
+    let mut refusals = Refusals(Vec::new(), is_python_call);
     let _ = visit(node, &mut refusals);
     refusals.0
 }
@@ -77,10 +80,10 @@ impl Visitor for MisplacedAggregates<'_> {
     }
 }
 
-#[derive(Default)]
-struct Refusals(Vec<SqlError>);
+/// The errors, and the test for a table function in Python.
+struct Refusals<'a>(Vec<SqlError>, &'a dyn Fn(&TableFactor) -> bool);
 
-impl Refusals {
+impl Refusals<'_> {
     fn add(&mut self, span: Span, what: &str) {
         self.0.push(refusal(span, what));
     }
@@ -94,7 +97,7 @@ fn refusal(span: Span, what: &str) -> SqlError {
     SqlError::at(SqlErrorCode::Unsupported, span, format!("{what} is not supported"))
 }
 
-impl Visitor for Refusals {
+impl Visitor for Refusals<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
@@ -178,6 +181,9 @@ impl Visitor for Refusals {
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        if self.1(factor) {
+            return ControlFlow::Continue(());
+        }
         if let Some(refusal) = refuse_table_function(factor) {
             self.0.push(refusal);
             return ControlFlow::Continue(());

@@ -1,7 +1,8 @@
 //! Moves volatile calls over updating input into a projection.
 //!
 //! A retraction must carry the same values as the row that it retracts. Only projections and
-//! filters remember volatile values, so every other node gets them from a projection below it.
+//! filters remember volatile values, so every other node gets them from a projection below it. The same
+//! holds for the calls of Python functions over any input.
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, iden
 use rainstorm_core::graph::ChangelogMode;
 
 use crate::inspect::internal_name;
+use crate::python::first_call;
 use crate::stream::{Results, derive};
 use crate::visit::Rewrite;
 
@@ -46,6 +48,9 @@ fn computes_over_updates(node: &LogicalPlan, results: Results) -> Result<bool> {
     if !is_known || !node.expressions().iter().any(Expr::is_volatile) {
         return Ok(false);
     }
+    if node.expressions().iter().any(|expr| first_call(expr).is_some()) {
+        return Ok(true);
+    }
     Ok(derive(node, results)?
         .inputs
         .iter()
@@ -71,8 +76,10 @@ impl Values {
     /// Replaces with columns the volatile calls that can be evaluated over an input's rows.
     fn take(&mut self, expr: Expr, input: &DFSchema) -> Result<Expr> {
         let replaced = expr.transform_down(|part| {
-            if !part.is_volatile_node() || !part.column_refs().iter().all(|it| input.has_column(it))
-            {
+            // A call in a branch is made only for the rows of that branch.
+            let is_taken =
+                part.is_volatile_node() || is_conditional(&part) && first_call(&part).is_some();
+            if !is_taken || !part.column_refs().iter().all(|it| input.has_column(it)) {
                 return Ok(Transformed::no(part));
             }
             let place =
@@ -124,4 +131,9 @@ impl Values {
         let condition = self.take(condition, pairs.schema())?;
         LogicalPlanBuilder::from(self.append_to(&pairs)?).filter(condition)?.build()
     }
+}
+
+fn is_conditional(expr: &Expr) -> bool {
+    matches!(expr, Expr::Case(_))
+        || matches!(expr, Expr::BinaryExpr(it) if it.op.is_logic_operator())
 }

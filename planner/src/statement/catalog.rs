@@ -89,6 +89,7 @@ pub(crate) enum Granted {
     RelationsIn(Vec<Ident>),
     Schemas(Vec<Ident>),
     Roles(Vec<Ident>),
+    Functions(Vec<Ident>),
     /// The future tables and views of some owners, by default the session's user, in some schemas,
     /// by default all.
     Future {

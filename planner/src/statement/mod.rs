@@ -418,6 +418,9 @@ pub struct CreateFunction {
     pub return_type: DataType,
     /// The expression after RETURN.
     pub body: Expr,
+    /// Present with LANGUAGE PYTHON. The body is then NULL.
+    #[doc(hidden)]
+    pub python: Option<std::sync::Arc<rainstorm_core::python::PythonFunction>>,
 }
 
 /// DROP.

@@ -24,6 +24,8 @@ pub enum Privilege {
     Create,
     /// Having the privileges of a role.
     Member,
+    /// Calling a Python function.
+    Execute,
 }
 
 impl Privilege {

@@ -21,7 +21,8 @@
 //! timeline has rows that are not in files yet.
 //!
 //! Version 6 has schemas, roles, grants and [pages](super::pages). It is written only if one of
-//! them is used.
+//! them is used. So is version 7, which has sinks, sources and drafts, and version 8, which has Python
+//! functions and the grants on them.
 
 use std::sync::Arc;
 
@@ -44,7 +45,8 @@ pub(super) const FIRST_VERSION: u32 = 3;
 const VERSION_WITH_VIEWS: u32 = 4;
 pub(super) const VERSION_WITH_TIMELINE: u32 = 5;
 const VERSION_WITH_SCHEMAS: u32 = 6;
-pub(super) const VERSION: u32 = 7;
+const VERSION_WITH_PIPELINES: u32 = 7;
+pub(super) const VERSION: u32 = 8;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
 
@@ -185,8 +187,10 @@ impl Catalog {
     #[must_use]
     pub fn to_document(&self) -> String {
         let tables = || self.tables();
-        let version = if tables().any(|table| table.is_in_changed_pipeline()) {
+        let version = if self.functions().any(|function| function.python.is_some()) {
             VERSION
+        } else if tables().any(|table| table.is_in_changed_pipeline()) {
+            VERSION_WITH_PIPELINES
         } else if self.has_schemas_or_grants() {
             VERSION_WITH_SCHEMAS
         } else if tables().any(|table| table.feature_after_0_2().is_some()) {
@@ -300,6 +304,8 @@ impl Object {
             id: self.id,
             needs_last_version: !self.grants.is_empty()
                 || matches!(self.kind, Kind::Schema | Kind::Role)
+                || matches!(self.kind, Kind::Function)
+                    && self.definition.contains(" LANGUAGE PYTHON")
                 || has_pipeline_attribute(&self.definition),
             text: format!("\n{json}").replace('\n', "\n    ").into(),
         }

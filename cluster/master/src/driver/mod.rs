@@ -20,6 +20,7 @@ mod leases;
 mod outboxes;
 mod positions;
 mod preparation;
+mod refused;
 mod removed_data;
 mod sources;
 mod status;

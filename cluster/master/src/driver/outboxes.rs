@@ -54,6 +54,7 @@ pub(super) struct Outboxes {
     workers: Workers,
     clock: ClockRef,
     store: CheckpointStore,
+    context: ConnectorContext,
     sinks: Vec<(SinkSpec, Outbox)>,
     /// The job's other sinks.
     direct_sinks: Vec<(SinkSpec, SinkRef)>,
@@ -92,6 +93,7 @@ impl Outboxes {
             workers: runner.workers.clone(),
             clock: Arc::clone(&runner.node.clock),
             store: store.clone(),
+            context,
             sinks,
             direct_sinks,
             stopping: stopping.clone(),
@@ -100,6 +102,11 @@ impl Outboxes {
             shift: AtomicUsize::new(0),
             is_stuck: AtomicBool::new(false),
         }
+    }
+
+    /// Returns the context in which the job's outboxes are found.
+    pub(super) fn context(&self) -> &ConnectorContext {
+        &self.context
     }
 
     /// Returns the name of a table that has an outbox.

@@ -189,6 +189,7 @@ impl Driver {
             compactors.after_commit(&committables);
             if outboxes.any_table().is_some() {
                 outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
+                super::refused::write_letters(&graph, &tables, outboxes.context(), &id).await?;
             }
             job.checkpoint_published(id.epoch);
             for warning in tables.take_warnings(&graph).await? {

@@ -58,6 +58,15 @@ pub(crate) struct Arguments {
     /// File with the key that encrypts stored secrets
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) secrets_key_file: Option<PathBuf>,
+    /// Allow Python functions, whose creators can run any code on the nodes; an embedded cluster always does
+    #[arg(long, global = true, value_parser = BoolishValueParser::new())]
+    pub(crate) python_functions: bool,
+    /// Interpreter of Python functions, which needs pyarrow [default: python3]
+    #[arg(long, global = true, value_name = "PROGRAM")]
+    pub(crate) python: Option<PathBuf>,
+    /// Hosts to which users who are not admins may send webhooks: NAME, NAME:PORT or *.DOMAIN
+    #[arg(long, global = true, value_name = "HOSTS", value_delimiter = ',')]
+    pub(crate) webhook_hosts: Vec<String>,
     /// Let every account of this machine use the nodes that this command starts, and their files
     #[arg(long, global = true, value_parser = BoolishValueParser::new())]
     pub(crate) trust_local: bool,

@@ -242,6 +242,10 @@ fn spawn(
     if let Some(file) = &context.secrets_key_file {
         command.arg("--secrets-key-file").arg(file);
     }
+    let permissions = rainstorm_engine::permissions::Permissions::current();
+    command.args(permissions.python_functions.then_some("--python-functions"));
+    command.args(permissions.python.into_iter().flat_map(|python| ["--python".into(), python]));
+    command.args(permissions.webhook_hosts.iter().map(|host| format!("--webhook-hosts={host}")));
     if context.access.local == LocalAccess::Everyone {
         command.arg("--trust-local");
     }

@@ -88,3 +88,54 @@ async fn a_subscriber_waits_for_no_freshness_and_starts_with_the_writes_of_its_s
     cluster.sql("INSERT INTO t VALUES (2), (3)").await;
     subscriber.receives(&[("-U", "1"), ("+U", "6")]).await;
 }
+
+#[tokio::test]
+async fn a_subscriber_of_a_table_chooses_columns_and_rows() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let definitions = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, n INT, note STRING);
+        INSERT INTO t VALUES (1, 1, 'a'), (2, 20, 'b')";
+    cluster.sql(definitions).await;
+    let mut large = Subscriber::start(&cluster, "t (id, n) WHERE n > 9", "op,timestamp,id,n").await;
+    large.receives(&[("+I", "2,20")]).await;
+    let progress = "t (note) WHERE id = 1 WITH (SNAPSHOT = false, PROGRESS)";
+    let mut first = Subscriber::start(&cluster, progress, "op,timestamp,note").await;
+    first.receives(&[("progress", "")]).await;
+
+    cluster.sql("UPDATE t SET note = 'c' WHERE id = 2; UPDATE t SET n = 10 WHERE id = 1").await;
+    large.receives(&[("+I", "1,10")]).await;
+    cluster.sql("UPDATE t SET n = 2 WHERE id = 2; DELETE FROM t WHERE id = 1").await;
+    large.receives(&[("-D", "2,20")]).await;
+    let mut line = first.line().await;
+    while line.starts_with("progress") {
+        line = first.line().await;
+    }
+    let at = line.strip_prefix("-D,").and_then(|it| it.strip_suffix(",a")).expect(&line);
+    let next = first.line().await;
+    let complete = next.strip_prefix("progress,").expect(&next).trim_end_matches(',');
+    assert!(complete.parse::<u64>().unwrap() >= at.parse().unwrap(), "{next}");
+}
+
+#[tokio::test]
+async fn as_of_reads_the_history_and_no_further() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let definitions = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, n INT);
+        ALTER TABLE t SET HISTORY = INTERVAL '1' HOUR; INSERT INTO t VALUES (1, 1)";
+    cluster.sql(definitions).await;
+    let mut first = Subscriber::start(&cluster, "t", "op,timestamp,id,n").await;
+    first.receives(&[("+I", "1,1")]).await;
+    let at = first.checkpoint;
+    cluster.sql("UPDATE t SET n = 2; DELETE FROM t").await;
+
+    let resumed = format!("t AS OF {at}");
+    let mut resumed = Subscriber::start(&cluster, &resumed, "op,timestamp,id,n").await;
+    resumed.receives(&[("-U", "1,1"), ("+U", "1,2")]).await;
+    let updated = resumed.checkpoint;
+    resumed.receives(&[("-D", "1,2")]).await;
+    for (at, rows) in [(at, "1"), (updated, "2"), (resumed.checkpoint, "")] {
+        let query = format!("SELECT n FROM t AS OF {at}");
+        assert_eq!(cluster.sql(&query).await.concat(), rows);
+    }
+    for statement in ["SELECT n FROM t AS OF 1000", "SUBSCRIBE t AS OF 1000"] {
+        cluster.refuses(statement, "is beyond the history of 't'").await;
+    }
+}

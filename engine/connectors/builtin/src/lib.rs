@@ -12,6 +12,7 @@ pub mod system;
 #[cfg(test)]
 mod tests;
 pub mod values;
+mod webhook;
 
 use rainstorm_core::connector::BuiltInConnectors;
 
@@ -23,4 +24,5 @@ inventory::submit!(BuiltInConnectors(&[
     &print::Print,
     &system::System,
     &values::Values,
+    &webhook::Webhook,
 ]));

@@ -293,6 +293,13 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether the other system acts on each change, as the receiver of a webhook does. It then
+    /// gets net changes by default and those of a key in order, and its refusal suspends a sink.
+    #[doc(hidden)]
+    fn notifies(&self) -> bool {
+        false
+    }
+
     /// Returns whether the sink supports INSERT OVERWRITE.
     fn can_overwrite(&self) -> bool {
         false

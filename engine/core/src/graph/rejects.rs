@@ -101,6 +101,8 @@ pub enum SideOutput {
     Late,
     /// The rows that its sink cannot write.
     Unwritable,
+    /// The rows on which a Python function raises an exception.
+    Failed,
 }
 
 impl SideOutput {
@@ -111,6 +113,7 @@ impl SideOutput {
             Self::Rejected => "rejected",
             Self::Late => "late",
             Self::Unwritable => "unwritable",
+            Self::Failed => "failed",
         }
     }
 }
@@ -120,7 +123,8 @@ impl Edge {
     #[must_use]
     pub fn side_output(&self) -> Option<SideOutput> {
         let name = self.schema.metadata().get(SIDE_OUTPUT_KEY)?;
-        let all = [SideOutput::Rejected, SideOutput::Late, SideOutput::Unwritable];
+        let all =
+            [SideOutput::Rejected, SideOutput::Late, SideOutput::Unwritable, SideOutput::Failed];
         all.into_iter().find(|kind| kind.name() == name)
     }
 }

@@ -6,6 +6,7 @@ use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 use super::aggregate::group_aggregate::GroupAggregate;
 use super::changelog::complete::ChangelogComplete;
 use super::changelog::drop_update_before::DropUpdateBefore;
+use super::changelog::net_changes::NetChanges;
 use super::changelog::normalize::ChangelogNormalize;
 use super::changelog::time_filter::TimeFilter;
 use super::join::changelog_join::ChangelogJoin;
@@ -27,6 +28,7 @@ use super::stateless::changelog_encode::ChangelogEncode;
 use super::stateless::convert_watermark::ConvertWatermark;
 use super::stateless::filter::Filter;
 use super::stateless::project::Project;
+use super::stateless::python_call::PythonCall;
 use super::stateless::replace_watermark::ReplaceWatermark;
 use super::stateless::unnest::Unnest;
 use super::window::changelog_session::ChangelogSession;
@@ -103,5 +105,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::TemporalSort(spec) => Box::new(TemporalSort::new(spec, node, context)?),
         OperatorSpec::ChangelogComplete(spec) => Box::new(ChangelogComplete::new(*spec, node)?),
         OperatorSpec::ReplaceWatermark(spec) => Box::new(ReplaceWatermark::new(spec)),
+        OperatorSpec::PythonCall(spec) => Box::new(PythonCall::new(spec, node)),
+        OperatorSpec::NetChanges(spec) => Box::new(NetChanges::new(spec, node)?),
     })
 }

@@ -134,7 +134,31 @@ impl Failures {
         self.policy != OnFailure::Fail && matches!(error, Error::Compute { .. })
     }
 
-    fn add(&mut self, row: &Batch, copies: Option<i64>, error: Error) -> Result<()> {
+    /// Removes one copy of a row that waits. Returns `false` if there is none.
+    ///
+    /// # Errors
+    /// `Compute` if the row cannot be hashed.
+    pub(crate) fn retract(&mut self, row: &Batch) -> Result<bool> {
+        let columns = row.rows().columns();
+        let Some(waiting) = self.rows.iter_mut().find(|it| it.has_types_of(columns)) else {
+            return Ok(false);
+        };
+        let id = waiting.id_of(columns)?;
+        let Some((1.., failure)) = waiting.by_id.get(&id) else {
+            if !waiting.by_id.contains_key(&id) {
+                waiting.table.free(id);
+            }
+            return Ok(false);
+        };
+        let error = failure.error.clone();
+        self.add(row, Some(-1), error).map(|()| true)
+    }
+
+    /// Sets aside one row that has failed, with its signed multiplicity.
+    ///
+    /// # Errors
+    /// The error with the row's values, unless the row can wait.
+    pub(crate) fn add(&mut self, row: &Batch, copies: Option<i64>, error: Error) -> Result<()> {
         let (schema, columns) = (row.schema(), row.rows().columns());
         let copies = copies.filter(|_| self.policy == OnFailure::Wait);
         let known = self.rows.iter().position(|waiting| waiting.has_types_of(columns));
@@ -143,15 +167,13 @@ impl Failures {
         let (Some(copies), Some(mut waiting)) = (copies, waiting) else {
             return Err(naming(error, "row", schema.fields(), columns));
         };
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
-        hash_columns(columns, &mut hashes)?;
-        waiting.table.intern(1, columns, &hashes, &mut ids)?;
+        let id = waiting.id_of(columns)?;
         let failure = Failure { error, since: self.now };
-        let (count, _) = waiting.by_id.entry(ids[0]).or_insert((0, failure));
+        let (count, _) = waiting.by_id.entry(id).or_insert((0, failure));
         *count += copies;
         if *count == 0 {
-            waiting.by_id.remove(&ids[0]);
-            waiting.table.free(ids[0]);
+            waiting.by_id.remove(&id);
+            waiting.table.free(id);
         }
         self.rows.extend(Some(waiting).filter(|waiting| !waiting.by_id.is_empty()));
         Ok(())
@@ -214,6 +236,13 @@ impl WaitingRows {
     fn new(schema: &SchemaRef) -> Option<Self> {
         let table = GroupTable::of_rows(schema.fields()).ok()?;
         Some(Self { schema: schema.clone(), table, by_id: BTreeMap::new() })
+    }
+
+    fn id_of(&mut self, row: &[ArrayRef]) -> Result<u32> {
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(row, &mut hashes)?;
+        self.table.intern(1, row, &hashes, &mut ids)?;
+        Ok(ids[0])
     }
 
     fn has_types_of(&self, columns: &[ArrayRef]) -> bool {

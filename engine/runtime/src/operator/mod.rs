@@ -2,14 +2,14 @@
 //!
 //! | family | operators |
 //! | --- | --- |
-//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark, PythonCall |
 //! | `aggregate` | GroupAggregate, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
 //! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, TimeFilter |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter |
 //!
 //! `spilling` wraps a keyed operator, so that its state may exceed the memory budget. `failures`
 //! holds the rows on which an expression has failed, until they are retracted.
@@ -37,6 +37,7 @@ mod window;
 use std::ops::Range;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::time::{TimestampMs, Watermark};
@@ -265,6 +266,16 @@ pub trait Operator: Send {
     /// # Errors
     /// Those of the paused call.
     fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Continues with the answer to its oldest request: the rows that a lookup has found, or the results
+    /// of a function. The task delivers all answers before a barrier, and holds watermarks back meanwhile.
+    ///
+    /// # Errors
+    /// `Compute` if an expression or a function fails on these rows.
+    #[doc(hidden)]
+    fn answer(&mut self, _answer: Option<Vec<RecordBatch>>, _out: &mut Output) -> Result<()> {
         Ok(())
     }
 

@@ -31,8 +31,10 @@ pub struct Output {
     unaccounted_bytes: usize,
     /// The late rows of the current call; `None` if they go to no table.
     late: Option<Vec<RecordBatch>>,
-    /// The keys that the task is asked to look up, and the rows that it has found.
-    lookup: (Option<RecordBatch>, Option<Vec<RecordBatch>>),
+    /// The rows for a dead-letter table, each with its reason.
+    failed: Vec<(RecordBatch, String)>,
+    /// The requests that the task has yet to take.
+    requests: VecDeque<RecordBatch>,
     /// The errors that the operator has put off.
     pub(crate) failures: Failures,
 }
@@ -115,24 +117,25 @@ impl Output {
         self.is_paused = true;
     }
 
-    /// Pauses until the task has looked up these keys in the operator's table.
-    pub(super) fn look_up(&mut self, keys: RecordBatch) {
-        self.lookup.0 = Some(keys);
-        self.pause();
+    /// Asks the task for a lookup or a call. The operator gets the [answers](super::Operator::answer) in the
+    /// order of its requests, and meanwhile more rows.
+    pub(super) fn request(&mut self, rows: RecordBatch) {
+        self.requests.push_back(rows);
     }
 
-    /// Removes the keys that must be looked up and [answered](Self::answer) before a resumption.
-    pub(crate) fn take_lookup(&mut self) -> Option<RecordBatch> {
-        self.lookup.0.take()
+    /// Removes the oldest request.
+    pub(crate) fn take_request(&mut self) -> Option<RecordBatch> {
+        self.requests.pop_front()
     }
 
-    /// Stores the result of a [lookup](rainstorm_core::connector::lookup::LookupSource::look_up).
-    pub(crate) fn answer(&mut self, found: Option<Vec<RecordBatch>>) {
-        self.lookup.1 = found;
+    /// Reports rows on which a function has failed, for its dead-letter table.
+    pub(super) fn push_failed(&mut self, rows: RecordBatch, reason: String) {
+        self.failed.push((rows, reason));
     }
 
-    pub(super) fn take_answer(&mut self) -> Option<Vec<RecordBatch>> {
-        self.lookup.1.take()
+    /// Removes the rows on which a function has failed.
+    pub(crate) fn take_failed(&mut self) -> Vec<(RecordBatch, String)> {
+        std::mem::take(&mut self.failed)
     }
 
     /// Returns whether an operator that emits many batches, which may be tiny, should pause now.
@@ -157,10 +160,10 @@ impl Output {
         self.batches.push_front((batch, None));
     }
 
-    /// Returns whether there are no pending batches and the operator is not paused.
+    /// Returns whether there are no pending batches or requests, and the operator is not paused.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.batches.is_empty() && !self.is_paused
+        self.batches.is_empty() && self.requests.is_empty() && !self.is_paused
     }
 }
 

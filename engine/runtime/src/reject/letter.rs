@@ -9,6 +9,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{Field, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::RejectedRow;
 use rainstorm_core::graph::{LetterColumn, SideOutput};
 use rainstorm_core::time::TimestampMs;
@@ -86,16 +87,45 @@ pub(crate) fn letter_rows(
     RecordBatch::try_new(Arc::clone(schema), columns).map_err(failed)
 }
 
+/// Makes the row of a dead-letter table for a record that a table has refused.
+///
+/// # Errors
+/// `Invalid` if the schema is not that of a dead-letter table.
+pub fn unwritable_rows(
+    schema: &SchemaRef,
+    table: &str,
+    row: RejectedRow,
+    now: TimestampMs,
+) -> Result<Batch> {
+    letter_rows(schema, SideOutput::Unwritable, table, &[row.into()], now).map(Batch::insert)
+}
+
 /// Makes a letter for each row that `operator` dropped because it was late.
 ///
 /// # Errors
 /// `Compute` if a value cannot be printed.
 pub(crate) fn late_letters(operator: &'static str, rows: &RecordBatch) -> Result<Vec<DeadLetter>> {
+    letters_of(
+        operator,
+        rows,
+        "the row arrived after the watermark had passed its time or its window",
+    )
+}
+
+/// Makes a letter for each row that `operator` dropped for a reason.
+///
+/// # Errors
+/// `Compute` if a value cannot be printed.
+pub(crate) fn letters_of(
+    operator: &'static str,
+    rows: &RecordBatch,
+    reason: &str,
+) -> Result<Vec<DeadLetter>> {
     let lines = json_text(rows).or_else(|_| json_text(&with_printed_columns(rows)?));
-    let lines = lines.map_err(|error| Error::compute("write late rows as JSON", error))?;
+    let lines = lines.map_err(|error| Error::compute("write dead letters as JSON", error))?;
     let letter = |line: &[u8]| DeadLetter {
         position: None,
-        reason: "the row arrived after the watermark had passed its time or its window".to_owned(),
+        reason: reason.to_owned(),
         payload: Some(line.to_vec()),
         operator: Some(operator),
     };

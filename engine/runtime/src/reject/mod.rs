@@ -8,6 +8,8 @@ mod log;
 mod row_filter;
 
 pub use self::letter::check_column;
-pub(crate) use self::letter::{DeadLetter, late_letters, letter_rows};
+#[doc(hidden)]
+pub use self::letter::unwritable_rows;
+pub(crate) use self::letter::{DeadLetter, late_letters, letter_rows, letters_of};
 pub(crate) use self::log::RejectionLog;
 pub(crate) use self::row_filter::RowFilter;

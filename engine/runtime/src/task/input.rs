@@ -29,6 +29,8 @@ pub(super) enum LoopEvent {
     Source(SourceEvent),
     /// A timer or buffer timeout is due.
     Timer,
+    /// The operator with this index has the answer to its oldest request.
+    Answer(usize, Option<Vec<arrow::array::RecordBatch>>),
 }
 
 pub(super) enum TaskInput {

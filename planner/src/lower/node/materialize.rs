@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
+use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
 use datafusion::physical_expr::PhysicalExpr;
@@ -52,7 +52,7 @@ impl Lowering<'_> {
         exprs: &mut [Expr],
         below: &Derived<'_>,
     ) -> Result<(Relation, Arc<LogicalPlan>)> {
-        let (mut input, mut schema) = (self.lower(below)?, DFSchemaRef::clone(below.plan.schema()));
+        let (mut input, mut schema) = self.with_python_calls(exprs, below)?;
         if exprs.iter().any(Expr::is_volatile) {
             // CURRENT_WATERMARK must not see the local time of a window below.
             if input.pending.is_some_and(|it| it.zone.is_some_and(|zone| zone != Zone::UTC)) {
@@ -70,11 +70,7 @@ impl Lowering<'_> {
                 .map(|part| input.expr(&self.flow, &part, &schema));
             let values = values.collect::<Result<Vec<_>>>()?;
             let columns = input.schema(&self.flow)?.fields().len();
-            // The changes of one row keep their order.
-            let keys: Vec<usize> = match below.properties.upsert_keys.first() {
-                Some(key) => key.iter().filter_map(|column| input.node_column(*column)).collect(),
-                None => (0..columns).collect(),
-            };
+            let keys = keys_of_rows(&input, below, columns);
             let (output, arrival) =
                 self.materialize(input, &keys, values, ChangelogMode::Retract)?;
             let added = output.schema(&self.flow)?.fields()[columns..arrival].iter().enumerate();
@@ -87,6 +83,14 @@ impl Lowering<'_> {
             input,
             Arc::new(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema })),
         ))
+    }
+}
+
+/// Returns the columns by which the changes of one row keep their order. The input has this many.
+pub(super) fn keys_of_rows(input: &Relation, below: &Derived<'_>, columns: usize) -> Vec<usize> {
+    match below.properties.upsert_keys.first() {
+        Some(key) => key.iter().filter_map(|column| input.node_column(*column)).collect(),
+        None => (0..columns).collect(),
     }
 }
 

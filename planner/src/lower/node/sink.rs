@@ -76,11 +76,14 @@ impl Lowering<'_> {
         let retracts = spec.changelog == ChangelogMode::Retract;
         // The readers of such a table apply its changes in their order.
         let is_replayed = mode == SinkMode::Upsert || table.emits_changes();
+        let message_key = message_key(table);
+        if key.is_empty() {
+            nodes = self.net_changes(nodes, query, table, &message_key)?;
+        }
         let mut parallelisms = nodes.iter().map(|node| self.flow.node(*node).parallelism);
         let first = parallelisms.next();
         let is_redistributed = table.options.contains_key(SINK_PARALLELISM.key)
             || (is_replayed && parallelisms.any(|other| Some(other) != first));
-        let message_key = message_key(table);
         if key.is_empty() && !message_key.is_empty() && (retracts || is_redistributed) {
             return Ok((nodes, Distribution::Keys(message_key)));
         }
@@ -90,13 +93,16 @@ impl Lowering<'_> {
             let key = spec.upsert_key.clone().filter(|key| !key.is_empty()).unwrap_or_else(row);
             return Ok((nodes, Distribution::Keys(key)));
         }
-        if key.is_empty() || !(retracts || is_replayed || table.has_upserts()) {
+        let is_ordered =
+            is_redistributed && table.implementation().is_some_and(Connector::notifies);
+        if key.is_empty() || !(retracts || is_replayed || is_ordered || table.has_upserts()) {
             return Ok((nodes, Distribution::Forward));
         }
         if retracts && (table.has_upserts() || (is_replayed && !is_in_key_order(query, &key))) {
             nodes = self.latest_of_keys(nodes, &key, query.plan.schema())?;
             spec.upsert_key = Some(key.clone());
         }
+        nodes = self.net_changes(nodes, query, table, &key)?;
         if retracts && mode == SinkMode::Upsert {
             nodes = self.upserts(&nodes, &key);
         }

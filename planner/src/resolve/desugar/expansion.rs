@@ -79,7 +79,7 @@ pub(in crate::resolve) fn definition_of<'a>(
     call: &Function,
 ) -> Option<&'a FunctionDefinition> {
     let [ObjectNamePart::Identifier(name)] = call.name.0.as_slice() else { return None };
-    context.session.function(&name.value).map(AsRef::as_ref)
+    context.session.function(&name.value).map(AsRef::as_ref).filter(|it| it.python.is_none())
 }
 
 /// Returns whether the operands of an expression are too large to be copied in a query.

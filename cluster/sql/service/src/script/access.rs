@@ -54,6 +54,16 @@ impl Scripts {
                  or manage users; log in with a password, as with `rainstorm sql` or psql",
             ));
         }
+        for step in planned.steps.iter().filter(|_| !is_resumed) {
+            let Step::Pipeline(PipelineStep::CheckPython(function)) = step else { continue };
+            if request.variables.contains_key(RESTRICTED) {
+                return Err(denied(
+                    "a restricted token, such as the console's, cannot create a Python function; log in \
+                     with a password, as with `rainstorm sql` or psql",
+                ));
+            }
+            Box::pin(rainstorm_engine::python::check(function, &self.node.connectors)).await?;
+        }
         let Some(user) = planned.user.as_ref().filter(|it| it.as_owner().is_some()) else {
             return Ok(());
         };

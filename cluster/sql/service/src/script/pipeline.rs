@@ -26,6 +26,7 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         PipelineStep::ShowHistory(_) => Some(history_columns()),
         PipelineStep::Draft { .. }
         | PipelineStep::Apply(_)
+        | PipelineStep::CheckPython(_)
         | PipelineStep::SetHistory(..)
         | PipelineStep::Source { .. } => None,
     }
@@ -61,6 +62,7 @@ impl ScriptRun {
                     .set_history(relation, *length)
                     .await?);
             }
+            PipelineStep::CheckPython(_) => return Ok(()),
             PipelineStep::ShowHistory(relation) => {
                 return show(events, history_columns(), vec![scripts.history_row(relation).await?])
                     .await;

@@ -24,6 +24,14 @@ pub const SINK_PARALLELISM: OptionSpec = OptionSpec::new(
     "The number of tasks that write the table, instead of the parallelism of its input.",
 );
 
+/// The option that selects the changes that a table gets.
+pub const SINK_CHANGES: OptionSpec = OptionSpec::new(
+    "sink.changes",
+    OptionType::Choice(&["all", "net"]),
+    "With `net`, the table gets only the net changes of each checkpoint. That is the default for \
+     webhooks and CREATE SINK.",
+);
+
 /// The options of every table that can be read.
 pub const SOURCE_OPTIONS: &[OptionSpec] = &[
     ON_ERROR,
@@ -37,7 +45,7 @@ pub const SOURCE_OPTIONS: &[OptionSpec] = &[
 ];
 
 /// The options of every table that can be written.
-pub const SINK_OPTIONS: &[OptionSpec] = &[SINK_PARALLELISM];
+pub const SINK_OPTIONS: &[OptionSpec] = &[SINK_PARALLELISM, SINK_CHANGES];
 
 /// Returns whether every source or every sink takes an option.
 pub(in crate::connector) fn is_generic(key: &str) -> bool {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rainstorm_base::units::parse_duration;
 
 pub use self::generic::{
-    SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, parallelism_of,
+    SCAN_PARALLELISM, SINK_CHANGES, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, parallelism_of,
 };
 pub(super) use self::generic::{check_generic, is_generic};
 pub use self::watermark::WatermarkOptions;

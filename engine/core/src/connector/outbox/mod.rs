@@ -19,6 +19,7 @@ mod definition;
 mod ledger;
 mod ownership;
 mod publisher;
+mod refusals;
 mod staged;
 mod stager;
 mod staging;
@@ -30,6 +31,8 @@ pub use self::definition::{ACCEPT_DUPLICATES, Outbox, STAGED_SIZE_MAX};
 pub use self::ledger::Checkpoint;
 pub use self::ownership::{HEARTBEAT_INTERVAL, Ownership};
 pub use self::publisher::{Publication, Publisher};
+#[doc(hidden)]
+pub use self::refusals::Refusals;
 pub use self::stager::Stager;
 pub use self::staging::Staging;
 pub use self::target::{Entries, Lane, Session, Target, Visibility};

@@ -88,6 +88,9 @@ impl Ownership<'_> {
     /// # Errors
     /// `Invalid` if another job has become the owner, and `External`.
     pub async fn renew(self, run: &JobId) -> Result<()> {
+        if !self.0.target.is_shared() {
+            return Ok(());
+        }
         match rival(&self.0.target.read(Visibility::Latest).await?, Some(run))? {
             Some(rival) => Err(self.in_use(&rival)),
             None => self.write_heartbeat(run).await,
@@ -99,13 +102,18 @@ impl Ownership<'_> {
     /// # Errors
     /// `External`.
     pub async fn release(self, run: &JobId) -> Result<()> {
-        if rival(&self.0.target.read(Visibility::Latest).await?, Some(run))?.is_some() {
+        if !self.0.target.is_shared()
+            || rival(&self.0.target.read(Visibility::Latest).await?, Some(run))?.is_some()
+        {
             return Ok(());
         }
         self.0.target.write(OWNER, &Owner { run: run.clone(), heartbeat_ms: None }.encode()).await
     }
 
     async fn write_heartbeat(self, run: &JobId) -> Result<()> {
+        if !self.0.target.is_shared() {
+            return Ok(());
+        }
         let owner = Owner { run: run.clone(), heartbeat_ms: Some(self.0.context.clock.now_ms()) };
         self.0.target.write(OWNER, &owner.encode()).await
     }

@@ -123,6 +123,14 @@ impl Staging {
         Ok(())
     }
 
+    /// Returns the store, and a folder for other files of the sink. No sweep deletes those whose names
+    /// begin with a letter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn folder(&self, name: &str) -> (Arc<dyn ObjectStore>, Path) {
+        (Arc::clone(&self.store), self.path(name))
+    }
+
     pub(super) fn path(&self, name: &str) -> Path {
         self.directory.clone().join(name)
     }

@@ -38,6 +38,12 @@ pub trait Target: Debug + Send + Sync {
     /// have different names do not see each other's entries.
     fn ledger_name(&self) -> String;
 
+    /// Returns whether another job could use the same ledger. If not, no job has to own it.
+    #[doc(hidden)]
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     /// Creates the ledger if it is missing, and checks that the table can be written.
     ///
     /// # Errors

@@ -20,6 +20,8 @@ use arrow::datatypes::SchemaRef;
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
 pub use self::changelog::complete::ChangelogCompleteSpec;
 pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
+#[doc(hidden)]
+pub use self::changelog::net_changes::NetChangesSpec;
 pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::changelog::time_filter::TimeFilterSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, OneSidedBound};
@@ -47,6 +49,8 @@ pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
 pub use self::stateless::convert_watermark::ConvertWatermarkSpec;
 pub use self::stateless::filter::FilterSpec;
 pub use self::stateless::project::ProjectSpec;
+#[doc(hidden)]
+pub use self::stateless::python_call::PythonCallSpec;
 pub use self::stateless::replace_watermark::ReplaceWatermarkSpec;
 pub use self::stateless::unnest::UnnestSpec;
 pub use self::window::changelog_session::ChangelogSessionSpec;
@@ -214,4 +218,8 @@ operators! {
     ChangelogComplete(ChangelogCompleteSpec),
     /// Gives rows another watermark than that of their source.
     ReplaceWatermark(ReplaceWatermarkSpec),
+    /// Appends the result of a Python function to each row.
+    PythonCall(PythonCallSpec),
+    /// Emits the sum of the changes between two barriers.
+    NetChanges(NetChangesSpec),
 }

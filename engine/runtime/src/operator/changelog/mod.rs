@@ -2,6 +2,7 @@
 
 pub(super) mod complete;
 pub(super) mod drop_update_before;
+pub(super) mod net_changes;
 pub(super) mod normalize;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,6 @@
 //! `ExternalLookupJoin`: a stream joined with rows that a connector looks up.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -14,7 +15,7 @@ use super::lookup_join::LookupJoin;
 use crate::operator::{Operator, OperatorContext, Output, build};
 use crate::state::{StateReader, StateWriter};
 
-/// For each batch, [asks its task](Output::look_up) for the table's rows with the batch's keys, and
+/// For each batch, [asks its task](Output::request) for the table's rows with the batch's keys, and
 /// then joins the two. The answer may have further rows.
 ///
 /// State: none.
@@ -23,8 +24,8 @@ pub(crate) struct ExternalLookupJoin {
     keys: (Vec<usize>, SchemaRef),
     steps: Vec<Box<dyn Operator>>,
     join: LookupJoin,
-    /// The batch that waits for an answer, and its processing time.
-    waiting: Option<(Batch, TimestampMs)>,
+    /// The batches that wait for their answers, each with its processing time.
+    waiting: VecDeque<(Batch, TimestampMs)>,
 }
 
 impl ExternalLookupJoin {
@@ -45,7 +46,7 @@ impl ExternalLookupJoin {
             keys: (spec.keys.iter().map(|(own, _)| *own).collect(), Arc::new(Schema::new(fields))),
             steps: steps.collect::<Result<_>>()?,
             join: LookupJoin::new(&spec.join, &spec.join_node(node), context)?,
-            waiting: None,
+            waiting: VecDeque::new(),
         })
     }
 
@@ -78,18 +79,22 @@ impl Operator for ExternalLookupJoin {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        out.look_up(self.keys_of(batch.rows())?);
-        self.waiting = Some((batch, now));
+        out.request(self.keys_of(batch.rows())?);
+        self.waiting.push_back((batch, now));
         Ok(())
     }
 
-    fn resume(&mut self, out: &mut Output) -> Result<()> {
-        let Some((batch, now)) = self.waiting.take() else { return self.join.resume(out) };
-        if let Some(found) = out.take_answer() {
+    fn answer(&mut self, found: Option<Vec<RecordBatch>>, out: &mut Output) -> Result<()> {
+        let Some((batch, now)) = self.waiting.pop_front() else { return Ok(()) };
+        if let Some(found) = found {
             let rows = self.through_steps(found, now)?;
             self.join.replace_table(&rows)?;
         }
         self.join.process(0, batch, now, out)
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        self.join.resume(out)
     }
 
     fn snapshot(&mut self, _writer: &mut StateWriter) -> Result<()> {
@@ -102,5 +107,6 @@ impl Operator for ExternalLookupJoin {
 
     fn memory_bytes(&self) -> usize {
         self.join.memory_bytes()
+            + self.waiting.iter().map(|(batch, _)| batch.memory_bytes()).sum::<usize>()
     }
 }

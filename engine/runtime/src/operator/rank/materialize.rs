@@ -36,6 +36,8 @@ const VALUE_BYTES: usize = 48;
 pub(crate) struct Materialize {
     spec: MaterializeSpec,
     output: SchemaRef,
+    /// The number of input columns that identify a row.
+    width: usize,
     /// Its keys are whole rows.
     table: KeyedTable,
     copies: Pages<Copies>,
@@ -67,10 +69,17 @@ impl Materialize {
         let added = node.output.fields()[row.len()..]
             .iter()
             .map(|it| SortField::new(it.data_type().clone()));
+        let width = row.len() - spec.computed_columns();
         Ok(Self {
+            width,
             spec: spec.clone(),
             output: Arc::clone(&node.output),
-            table: KeyedTable::new("rows", VERSION, GroupTable::of_rows(row)?, context.state_ttl),
+            table: KeyedTable::new(
+                "rows",
+                VERSION,
+                GroupTable::of_rows(&row[..width])?,
+                context.state_ttl,
+            ),
             copies: Pages::default(),
             values_bytes: 0,
             converter: RowConverter::new(added.collect()).map_err(failed)?,
@@ -120,7 +129,7 @@ impl Materialize {
         fresh: &[ArrayRef],
         now: TimestampMs,
     ) -> Result<(Batch, Vec<ArrayRef>)> {
-        let ids = self.find(batch.num_rows(), batch.rows().columns())?;
+        let ids = self.find(batch.num_rows(), &batch.rows().columns()[..self.width])?;
         self.table.renew(&ids, now);
         let fresh = self.converter.convert_columns(fresh).map_err(failed)?;
         let (parser, mut values) =
@@ -159,7 +168,9 @@ impl Materialize {
         let parser = self.converter.parser();
         let values = rows.iter().flat_map(|id| &copies(id).values).map(|it| parser.parse(it));
         let mut columns = self.table.keys(&ids)?;
-        columns.extend(self.converter.convert_rows(values).map_err(failed)?);
+        let values = self.converter.convert_rows(values).map_err(failed)?;
+        columns.extend_from_slice(&values[..self.spec.computed_columns()]);
+        columns.extend(values);
         columns.push(Arc::new(Int64Array::from_iter_values(
             ids.iter().map(|id| copies(id).weight.into()),
         )));
@@ -238,7 +249,7 @@ impl Operator for Materialize {
             let weights = int64_column(&rows, columns)?;
             let (own, values) =
                 rows.columns()[..columns].split_at(columns - self.spec.values.len() - 1);
-            let ids = self.find(rows.num_rows(), own)?;
+            let ids = self.find(rows.num_rows(), &own[..self.width])?;
             self.table.restore_times(&ids, times.as_ref());
             for (row, values) in
                 self.converter.convert_columns(values).map_err(failed)?.iter().enumerate()

@@ -6,6 +6,7 @@ mod eviction;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::graph::OperatorNode;
@@ -244,6 +245,10 @@ impl Operator for Spilling {
 
     fn accepts(&self, port: usize) -> bool {
         self.resident.accepts(port)
+    }
+
+    fn answer(&mut self, answer: Option<Vec<RecordBatch>>, out: &mut Output) -> Result<()> {
+        self.resident.answer(answer, out)
     }
 
     fn is_satisfied(&self) -> bool {

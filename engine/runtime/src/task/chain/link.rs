@@ -41,7 +41,7 @@ impl Link {
                 meter.time(|| operator.processing_time(now, output)).map(|_| Some(Step::Tick))
             }
             Step::Tick => Ok(Some(Step::Tick)),
-            Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
+            Step::Flush | Step::Drain => meter.time(|| operator.flush(output)).map(|()| Some(step)),
             Step::Barrier => {
                 meter.time(|| operator.flush_for_barrier(output)).map(|()| Some(Step::Barrier))
             }
@@ -51,7 +51,7 @@ impl Link {
     }
 
     /// Returns the output watermark if it has advanced.
-    fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
+    pub(super) fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
         let risen = to.filter(|watermark| *watermark > self.watermark)?;
         self.watermark = risen;
         self.meter.watermark_ms.store(risen.0, Relaxed);

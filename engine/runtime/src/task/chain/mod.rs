@@ -1,9 +1,11 @@
 //! The operator chain of a task: operators that run in sequence without queues between them.
 
+mod answers;
+mod letters;
 mod link;
 pub(super) mod policy;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -21,7 +23,6 @@ use arrow::array::RecordBatch;
 use crate::migration::Upgrader;
 use crate::operator::failures::OnFailure;
 use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
-use crate::reject::{DeadLetter, late_letters};
 use crate::state::{
     Counts, StateReader, StateSpool, StateTable, StateWriter, Takeover, TaskSnapshot,
 };
@@ -38,8 +39,9 @@ pub(crate) struct Chain {
     now: TimestampMs,
     /// The time of the newest tick, which links that follow ticks see instead of `now`.
     tick: TimestampMs,
-    /// The rest of the current step, and the operator that receives it next.
-    rest: Option<(Step, usize)>,
+    /// The rest of the current step, and the operator that receives it next. A watermark that an answer
+    /// has released lies above it.
+    rest: Vec<(Step, usize)>,
     /// The operators that have yet to complete a takeover.
     heirs: Vec<Heir>,
     /// The operator whose output is dropped, because the next ones have it in their state.
@@ -68,7 +70,9 @@ pub(crate) enum Step {
     Tick,
     /// Buffered changes must be emitted.
     Flush,
-    /// Like `Flush`, directly before a snapshot.
+    /// Like `Flush`, once each operator has the answers to its requests.
+    Drain,
+    /// Like `Drain`, directly before a snapshot.
     Barrier,
     /// A port of the first operator has ended.
     PortEnded(usize),
@@ -84,8 +88,10 @@ pub(crate) enum Emitted {
     Watermark(Watermark),
     /// An operator has paused, so the task may yield before it continues.
     Pause,
-    /// The operator with this index waits for the [answer](Chain::answer) to a lookup of keys.
-    Lookup(usize, RecordBatch),
+    /// The operator with this index asks for a lookup or a call.
+    Request(usize, RecordBatch),
+    /// The step cannot continue before this operator has the [answer](Chain::answer) to its oldest request.
+    Await(usize),
 }
 
 /// A set of input ports.
@@ -112,6 +118,8 @@ struct Link {
     /// Whether the time of the operator is that of the ticks. It then has no timers.
     follows_ticks: bool,
     output: Output,
+    /// For each request without an answer, the watermark that follows its rows.
+    requests: VecDeque<Option<Watermark>>,
     /// The watermark of the output.
     watermark: Watermark,
     meter: Arc<Meter>,
@@ -179,6 +187,7 @@ impl Chain {
                 ),
                 follows_ticks: false,
                 output,
+                requests: VecDeque::new(),
                 watermark: Watermark::MIN,
                 meter: Arc::default(),
             });
@@ -236,22 +245,6 @@ impl Chain {
         self.tick = self.tick.max(time);
     }
 
-    /// Makes the operators keep their late rows until they are [taken](Self::take_late_letters).
-    pub(crate) fn keep_late_rows(&mut self) {
-        self.links.iter_mut().for_each(|link| link.output.keep_late());
-    }
-
-    /// Returns a dead letter for each late row since the last call.
-    pub(crate) fn take_late_letters(&mut self) -> Result<Vec<DeadLetter>> {
-        let mut letters = Vec::new();
-        for link in &mut self.links {
-            for rows in link.output.take_late() {
-                letters.extend(late_letters(link.name, &rows)?);
-            }
-        }
-        Ok(letters)
-    }
-
     /// Returns the meter of each operator.
     pub(crate) fn meters(&self) -> Vec<Arc<Meter>> {
         self.links.iter().map(|link| Arc::clone(&link.meter)).collect()
@@ -266,9 +259,10 @@ impl Chain {
 
     /// Begins a step. The previous one must have been [pulled](Self::pull) to its end.
     pub(crate) fn begin(&mut self, step: Step, now: TimestampMs) {
-        debug_assert!(self.rest.is_none() && self.links.iter().all(|link| link.output.is_empty()));
+        debug_assert!(self.rest.is_empty() && self.links.iter().all(|link| link.output.is_empty()));
         let first = usize::from(matches!(step, Step::Ended));
-        (self.rest, self.now) = (Some((step, first)), now);
+        self.rest.push((step, first));
+        self.now = now;
     }
 
     /// Like [`begin`](Self::begin), for rows that enter at an operator, or after the last one.
@@ -278,7 +272,8 @@ impl Chain {
         (port, rows): (usize, Batch),
         now: TimestampMs,
     ) {
-        (self.rest, self.now) = (Some((Step::Rows(port, rows), index)), now);
+        self.rest.push((Step::Rows(port, rows), index));
+        self.now = now;
     }
 
     /// Removes the operators that have yet to complete a takeover.
@@ -300,22 +295,17 @@ impl Chain {
 
     fn next_output(&mut self) -> Result<Option<Emitted>> {
         loop {
-            let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
-                Some(index) => self.forward(index)?,
-                None => match self.rest.take() {
-                    Some((step, index)) => self.deliver(step, index)?,
-                    None => return Ok(None),
-                },
+            let busy = self.links.iter().rposition(|link| !link.output.is_empty());
+            let next = self.rest.pop_if(|(_, index)| busy.is_none_or(|busy| busy + 1 < *index));
+            let emitted = match (next, busy) {
+                (Some((step, index)), _) => self.deliver(step, index)?,
+                (None, Some(index)) => self.forward(index)?,
+                (None, None) => return Ok(None),
             };
             if emitted.is_some() {
                 return Ok(emitted);
             }
         }
-    }
-
-    /// Gives an operator the result of its lookup.
-    pub(crate) fn answer(&mut self, index: usize, found: Option<Vec<RecordBatch>>) {
-        self.links[index].output.answer(found);
     }
 
     /// Runs a whole step and returns its rows.
@@ -333,10 +323,11 @@ impl Chain {
     /// Forwards one pending batch of an operator to the next, or resumes the operator if it has
     /// none.
     fn forward(&mut self, index: usize) -> Result<Option<Emitted>> {
-        let Link { operator, output, meter, is_expression, .. } = &mut self.links[index];
+        let Link { operator, output, meter, is_expression, requests, .. } = &mut self.links[index];
         let Some(batch) = output.drain().next() else {
-            if let Some(keys) = output.take_lookup() {
-                return Ok(Some(Emitted::Lookup(index, keys)));
+            if let Some(rows) = output.take_request() {
+                requests.push_back(None);
+                return Ok(Some(Emitted::Request(index, rows)));
             }
             output.take_pause();
             meter.time(|| function::with_current_time(self.now, || operator.resume(output)))?;
@@ -368,14 +359,28 @@ impl Chain {
                 Step::Timers
                 | Step::Tick
                 | Step::Flush
+                | Step::Drain
                 | Step::Barrier
                 | Step::PortEnded(_)
                 | Step::Ended => None,
             });
         };
+        if let Some(last) = link.requests.back_mut() {
+            match step {
+                Step::Watermark(watermark) => {
+                    *last = Some(watermark);
+                    return Ok(None);
+                }
+                Step::Drain | Step::Barrier | Step::PortEnded(_) | Step::Ended => {
+                    self.rest.push((step, index));
+                    return Ok(Some(Emitted::Await(index)));
+                }
+                Step::Rows(..) | Step::Timers | Step::Tick | Step::Flush => {}
+            }
+        }
         let now = if link.follows_ticks { self.tick } else { self.now };
         if let Some(next) = function::with_current_time(now, || link.deliver(step, now))? {
-            self.rest = Some((next, index + 1));
+            self.rest.push((next, index + 1));
         }
         Ok(None)
     }

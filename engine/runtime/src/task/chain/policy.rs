@@ -93,6 +93,8 @@ fn reads_history(spec: &OperatorSpec) -> bool {
         | OperatorSpec::ChangelogNormalize(_)
         | OperatorSpec::ChangelogEncode(_)
         | OperatorSpec::DropUpdateBefore(_)
+        | OperatorSpec::NetChanges(_)
+        | OperatorSpec::PythonCall(_)
         | OperatorSpec::Sort(_)
         | OperatorSpec::Limit(_) => false,
         OperatorSpec::TopN(spec) => spec.window.is_some(),
@@ -104,6 +106,7 @@ fn can_fail_on_rows(spec: &OperatorSpec) -> bool {
     match spec {
         OperatorSpec::Project(exprs) => exprs.iter().any(can_fail),
         OperatorSpec::Filter(predicate) => can_fail(predicate),
+        OperatorSpec::PythonCall(_) => true,
         OperatorSpec::ChangelogJoin(spec) => spec.filter.iter().any(can_fail),
         OperatorSpec::LookupJoin(spec) => spec.filter.iter().any(can_fail),
         OperatorSpec::TimeFilter(spec) => can_fail(&spec.value),

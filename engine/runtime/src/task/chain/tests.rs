@@ -129,7 +129,7 @@ fn step(
         match chain.pull().unwrap()? {
             Emitted::Rows(batch) => rows.push(batch),
             Emitted::Watermark(watermark) => return Some(watermark),
-            Emitted::Lookup(..) => panic!("these chains look nothing up"),
+            Emitted::Request(..) | Emitted::Await(_) => panic!("these chains look nothing up"),
             Emitted::Pause => {}
         }
     }

@@ -35,7 +35,7 @@ impl Running {
         let (input, output) = (self.input.memory(), self.output.memory());
         self.metrics.inlet.state_bytes.store(input.1 as u64, Ordering::Relaxed);
         self.metrics.outlet.state_bytes.store(output.1 as u64, Ordering::Relaxed);
-        let mut now = vec![input, output, ("Lookup cache", self.lookups.memory_bytes())];
+        let mut now = vec![input, output, ("Lookup cache", self.requests.memory_bytes())];
         now.extend(self.chain.memory());
         let before = std::mem::replace(&mut self.usage, now);
         self.memory.change(&before, &self.usage)

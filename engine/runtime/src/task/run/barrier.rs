@@ -85,7 +85,7 @@ impl Running {
             self.step(Step::PortEnded(0), now).await?;
         }
         self.step(Step::Ended, now).await?;
-        self.step(Step::Flush, now).await?;
+        self.step(Step::Drain, now).await?;
         self.chain.check_failures(Duration::ZERO)?;
         let epoch = Epoch(self.last_epoch.0 + 1);
         let mut snapshot = self.snapshot(epoch)?;

@@ -20,7 +20,7 @@ impl Running {
         loop {
             self.finish_backlog(now).await?;
             // A flush may feed a join. With spilled state, it also leaves its watermark to a timer.
-            self.step(Step::Flush, now).await?;
+            self.step(Step::Drain, now).await?;
             if self.chain.next_timer() != Some(AT_ONCE) {
                 return Ok(());
             }

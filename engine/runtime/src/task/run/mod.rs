@@ -4,8 +4,8 @@ mod accounting;
 mod barrier;
 mod deferred;
 mod flush_timer;
-mod lookups;
 mod patience;
+mod requests;
 mod takeover;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -23,8 +23,8 @@ use rainstorm_core::{Epoch, Error, OperatorId, Result};
 use tokio::sync::{mpsc, watch};
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
-use self::lookups::Lookups;
 use self::patience::Patience;
+use self::requests::Requests;
 use super::chain::{Chain, Emitted, Step, policy};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
@@ -120,6 +120,7 @@ async fn run_to_end(
             LoopEvent::Source(SourceEvent::Ended) => return running.finish().await,
             LoopEvent::Source(event) => running.source_event(event).await?,
             LoopEvent::InputEnded => return running.finish().await,
+            LoopEvent::Answer(index, answer) => running.answered(index, answer).await?,
             LoopEvent::Timer => running.fire_timers().await?,
         }
         while let Some(epoch) = running.next_barrier(&mut barriers).await? {
@@ -143,7 +144,7 @@ struct Now {
 struct Running {
     input: TaskInput,
     chain: Chain,
-    lookups: Lookups,
+    requests: Requests,
     /// Whether the task is a lookup in a changing table, and whether its stream has ended.
     looks_up_changes: bool,
     has_joined_all: bool,
@@ -198,7 +199,8 @@ impl Running {
         drop(spool);
         let deleting = graph.receivers_of_deletions();
         chain.expect_deletions(|id| deleting.contains(&id));
-        chain.set_policies(policy::policies(&graph, stage));
+        let policies = policy::policies(&graph, stage);
+        chain.set_policies(policies.iter().copied());
         if graph.has_side_output(stage.id, SideOutput::Late) {
             chain.keep_late_rows();
         }
@@ -210,7 +212,7 @@ impl Running {
         let mut running = Self {
             input,
             chain,
-            lookups: Lookups::open(stage, &task.connectors)?,
+            requests: Requests::open(stage, &policies, &task.connectors)?,
             looks_up_changes: stage.looks_up_changes(),
             has_joined_all: false,
             output,
@@ -257,6 +259,7 @@ impl Running {
         tokio::select! {
             biased;
             Some(order) = orders.recv(), if self.input.is_source() => Ok(LoopEvent::Command(order)),
+            answer = self.requests.any_answer() => answer.map(|(index, it)| LoopEvent::Answer(index, it)),
             event = self.input.next(ports, &self.metrics.inlet) => event,
             () = sleep => Ok(LoopEvent::Timer),
         }
@@ -275,6 +278,7 @@ impl Running {
             Some(order) = orders.recv(), if self.input.is_source() => {
                 Ok(Some(LoopEvent::Command(order)))
             }
+            answer = self.requests.any_answer() => answer.map(|(index, it)| Some(LoopEvent::Answer(index, it))),
             event = self.input.next(ports, &self.metrics.inlet) => event.map(Some),
             () = std::future::ready(()) => Ok(is_due.then_some(LoopEvent::Timer)),
         }
@@ -420,10 +424,12 @@ impl Running {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
                     self.output.watermark(watermark).await?;
                 }
-                Emitted::Lookup(index, keys) => {
-                    let found = self.lookups.look_up(index, &keys).await?;
-                    self.chain.answer(index, found);
+                Emitted::Request(index, rows) => {
+                    if self.requests.add(index, rows)? {
+                        self.await_answer(index).await?;
+                    }
                 }
+                Emitted::Await(index) => self.await_answer(index).await?,
                 Emitted::Pause => {
                     self.send_dead_letters().await?;
                     self.yield_periodically().await?;
@@ -444,6 +450,7 @@ impl Running {
             self.dead_letters.send(SideOutput::Rejected, rejected).await?;
         }
         self.dead_letters.send(SideOutput::Late, self.chain.take_late_letters()?).await?;
+        self.dead_letters.send(SideOutput::Failed, self.chain.take_failed_letters()?).await?;
         let unwritable = self.output.take_dead_letters(self.clock.now_ms());
         self.dead_letters.send(SideOutput::Unwritable, unwritable).await
     }

@@ -54,7 +54,7 @@ impl Running {
         }
         let divisor = if self.patience.has_waited { 1 } else { BUSY_DIVISOR };
         self.chain.age_failures(CHECK_INTERVAL / divisor);
-        self.step(Step::Flush, now).await?;
+        self.step(Step::Drain, now).await?;
         let has_barriers = self.last_epoch.max(self.announced) > Epoch::default();
         let limit = self.patience.limit.filter(|_| !has_barriers);
         limit.map_or(Ok(()), |limit| self.chain.check_failures(limit))

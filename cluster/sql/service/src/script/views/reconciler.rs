@@ -273,6 +273,14 @@ impl Reconciler {
             return self.complete(view, record).await;
         }
         if let Some((job, started)) = self.job.take() {
+            if job.state() == JobState::Suspended && record.served.is_some() && view.notifies() {
+                let suspend = |it: &mut Materialization| it.is_suspended = true;
+                return self
+                    .scripts
+                    .change_view((&view.name, &record.id), suspend)
+                    .await
+                    .map(|_| Wait::Catalog);
+            }
             let error = Some(job.describe().error).filter(|error| !error.is_empty());
             let error = error.unwrap_or_else(|| "its job was cancelled".to_owned());
             self.fail(error, started.max(job.freshness().tick));

@@ -83,7 +83,7 @@ pub(super) enum Fault {
     /// It needs a rebuild, which would lose rows.
     Stale(String),
     Failed(String),
-    /// Its job cannot read a source at the moment. The text begins with "waiting".
+    /// Its job cannot read a source or write its table at the moment. The text begins with "waiting".
     Blocked(String),
 }
 
@@ -165,7 +165,10 @@ impl Scripts {
             Report::Failed(failed) if !self.has_recovered(&build, &failed) => {
                 Some(Fault::Failed(failed.error))
             }
-            _ => build.job()?.waits_for_source().map(Fault::Blocked),
+            _ => build
+                .job()
+                .and_then(|job| job.waits_for_source().or_else(|| job.waits_for_sink()))
+                .map(Fault::Blocked),
         }
     }
 

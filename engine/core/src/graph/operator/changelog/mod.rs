@@ -2,5 +2,6 @@
 
 pub(super) mod complete;
 pub(super) mod drop_update_before;
+pub(super) mod net_changes;
 pub(super) mod normalize;
 pub(super) mod time_filter;

@@ -2,6 +2,7 @@
 
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
+use datafusion::physical_expr::expressions::Column;
 
 use crate::Result;
 use crate::graph::check::{check_appended, check_columns};
@@ -18,13 +19,23 @@ use crate::graph::{ChangelogMode, Facts, OperatorNode, Spec};
 pub struct MaterializeSpec {
     /// Indices of the partitioning columns. Without any, the operator runs in one subtask.
     pub keys: Vec<usize>,
-    /// The non-deterministic expressions.
+    /// The non-deterministic expressions. One that is a column has been computed for insertions by an
+    /// earlier operator. Such columns end the input, in this order, and do not identify a row.
     pub values: Vec<PhysicalExprRef>,
     /// Whether the input contains retractions. For append-only input, no rows are stored.
     pub input: ChangelogMode,
 }
 
 fields!(MaterializeSpec { keys, values, input });
+
+impl MaterializeSpec {
+    /// Returns how many of its values an earlier operator has computed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn computed_columns(&self) -> usize {
+        self.values.iter().filter(|value| value.is::<Column>()).count()
+    }
+}
 
 impl Spec for MaterializeSpec {
     fn facts(&self) -> Facts {

@@ -1,0 +1,46 @@
+//! Lowers the option that gives a table only the net changes of each checkpoint.
+
+use datafusion::error::Result;
+use rainstorm_core::connector::Connector;
+use rainstorm_core::connector::options::SINK_CHANGES;
+use rainstorm_core::graph::{ChangelogMode, NetChangesSpec, OperatorSpec};
+
+use super::upsert::is_in_key_order;
+use crate::catalog::TableDefinition;
+use crate::lower::Lowering;
+use crate::lower::flow::FlowId;
+use crate::lower::relation::Relation;
+use crate::stream::Derived;
+
+impl Lowering<'_> {
+    /// Sums the changes of a query between barriers, if its table wants that. `key` is the key of the
+    /// table or of its messages, and may be empty.
+    pub(super) fn net_changes(
+        &mut self,
+        nodes: Vec<FlowId>,
+        query: &Derived<'_>,
+        table: &TableDefinition,
+        key: &[usize],
+    ) -> Result<Vec<FlowId>> {
+        let is_sink = TableDefinition::is_target_of_sink(&table.name);
+        let is_wanted = match table.options.get(SINK_CHANGES.key) {
+            Some(changes) => changes.trim().eq_ignore_ascii_case("net"),
+            None => is_sink || table.implementation().is_some_and(Connector::notifies),
+        };
+        // A sink reads the net changes of each tick, with the two rows of an update together.
+        let is_net = is_sink && (key.is_empty() || is_in_key_order(query, key));
+        if !is_wanted || is_net || query.properties.changes == ChangelogMode::AppendOnly {
+            return Ok(nodes);
+        }
+        let columns = query.plan.schema().fields().len();
+        let derived = || {
+            query.properties.upsert_keys.first().cloned().unwrap_or_else(|| (0..columns).collect())
+        };
+        let keys = if key.is_empty() { derived() } else { key.to_vec() };
+        let first = Relation::of_node(nodes[0], columns);
+        let spec = OperatorSpec::NetChanges(NetChangesSpec { keys: keys.clone() });
+        Ok(self
+            .append_by_keys(Relation { nodes, ..first }, &keys, spec, &[], ChangelogMode::Retract)?
+            .nodes)
+    }
+}

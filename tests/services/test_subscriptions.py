@@ -1,0 +1,86 @@
+"""Subscribers resume after faults, with no gap and no repeat."""
+
+import json
+import random
+from collections import Counter
+
+from api import Api, refusal, result
+from host import wait_until
+from test_view_history import FRESH
+
+HISTORY = "SET HISTORY = INTERVAL '1' HOUR"
+
+
+def events(api, sql, last_id=None):
+    """Yields the id and the rows of each event that has an id."""
+    headers, rows = {"Last-Event-ID": last_id}, []
+    with api.request("POST", "streams", json={"sql": sql}, headers=headers, stream=True) as stream:
+        assert stream.ok, stream.text
+        name = None
+        for line in stream.iter_lines(chunk_size=None):
+            field, _, value = line.decode().partition(": ")
+            name = value if field == "event" else name
+            if field == "data" and name == "error":
+                raise RuntimeError(value)
+            if field == "data" and name == "rows":
+                rows = json.loads(value)
+            elif field == "id":
+                yield value, rows
+                rows = []
+
+
+def test_events_resume_by_their_id_after_restarts(rainstorm):
+    rainstorm.start_cluster()
+    api, choices = Api.of(rainstorm), random.Random(1)
+    api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, n INT);
+        CREATE MATERIALIZED VIEW v {FRESH} AS SELECT id % 3 AS k, SUM(n) AS s FROM t GROUP BY k;
+        ALTER MATERIALIZED VIEW v {HISTORY}; INSERT INTO t VALUES (0, 1), (1, 1), (2, 1)""")
+    copy, last_id, past = Counter(), None, {}
+    for turn in range(6):
+        for _ in range(10):
+            api.sql(
+                f"INSERT INTO t VALUES ({choices.randrange(9)}, {choices.randrange(99)}); FLUSH"
+            )
+        api.sql(f"INSERT INTO t VALUES (1, {1000 * turn + 1000}); FLUSH")
+        expected = Counter(map(tuple, api.sql("SELECT k, s FROM v WHERE k > 0")))
+        if turn % 2:
+            name = "m1" if turn == 3 else "w1"
+            rainstorm.kill_node(name)
+            rainstorm.start_node(name)
+            api = Api.of(rainstorm)
+            wait_until("the view is readable", lambda: api.run("FLUSH").ok)  # noqa: B023
+        for event_id, rows in events(api, "SUBSCRIBE v WHERE k > 0", last_id):
+            assert int(event_id) >= int(last_id or 0) + bool(rows)
+            for op, _, *row in rows:
+                copy[tuple(row)] += 1 if op[0] == "+" else -1
+            assert set(copy.values()) <= {0, 1}
+            last_id = event_id
+            if rows:
+                past[event_id] = +copy
+            if +copy == expected:
+                break
+    assert len(past) > 20
+    for at, rows in past.items():
+        assert Counter(map(tuple, api.sql(f"SELECT k, s FROM v WHERE k > 0 AS OF {at}"))) == rows
+
+
+def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql(f"""CREATE TABLE t (n INT) WITH ('connector' = 'http');
+        CREATE MATERIALIZED VIEW alert {FRESH} AS SELECT SUM(n) AS s FROM t HAVING SUM(n) > 5;
+        ALTER MATERIALIZED VIEW alert {HISTORY}; ALTER TABLE t {HISTORY}""")
+    start, _ = next(events(api, "SUBSCRIBE alert WITH (PROGRESS)"))
+    for n in [9, -9]:
+        result(api.post("t", json.dumps({"n": n})))
+        api.sql("FLUSH")
+    for name, expected in [("alert", [("+I", 9), ("-D", 9)]), ("t", [("+I", 9), ("+I", -9)])]:
+        seen = []
+        for _, rows in events(api, f"SUBSCRIBE {name} AS OF {start}"):
+            seen += [(op, value) for op, _, value in rows]
+            if len(seen) >= 2:
+                break
+        assert seen == expected
+    headers = {"Last-Event-ID": "yesterday"}
+    response = api.request("POST", "streams", json={"sql": "SUBSCRIBE alert"}, headers=headers)
+    assert refusal(response)[0] == 400
