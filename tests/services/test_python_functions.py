@@ -11,8 +11,8 @@ import numpy
 import pytest
 from api import Api
 from host import HERE, wait_until
-from webhooks import Receiver
 from test_view_history import FRESH
+from webhooks import Receiver
 
 ROOT = HERE.parents[1]
 STREAMING = "SET 'execution.runtime-mode' = 'streaming';"

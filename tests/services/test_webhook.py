@@ -10,8 +10,8 @@ from contextlib import closing
 import pytest
 from api import Api
 from host import wait_until
-from webhooks import Receiver
 from test_view_history import FRESH
+from webhooks import Receiver
 
 KEYS = [b"the first key", b"the second key"]
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, k STRING, n INT)"
