@@ -107,6 +107,8 @@ def test_each_kind_of_function(api, rainstorm):
         ("SELECT n FROM {} WHERE n <> 0 AND inv(n) > 1", [[1], [2]]),
         ("SELECT n FROM {} WHERE n = 0 OR inv(n) = 1", [[0], [4]]),
         ("SELECT SUM(inv(n)) FROM {} WHERE n > 0", [[7]]),
+        ("SELECT COUNT(*), SUM(inv(n)) FILTER (WHERE n > 0) FROM {}", [[4, 7]]),
+        ("SELECT SUM(COALESCE(NULLIF(1 - SIGN(n), 0), inv(n))) FROM {}", [[8]]),
         (
             "SELECT inv(n + 2) AS i, COUNT(*) FROM {} GROUP BY i ORDER BY i",
             [[0, 1], [1, 2], [2, 1]],
@@ -147,9 +149,36 @@ def test_a_crash_a_hang_or_too_much_memory_fails_only_the_query(api):
     assert api.sql(inverse() + "SELECT inv(2)") == [[2]]
 
 
+def test_a_result_is_neither_guessed_nor_changed_by_a_later_call(rainstorm):
+    reused = "row = {}\nfor row['a'] in range(2):\n    yield row"
+    growing = "seen = []\ndef so_far(n):\n    seen.append(n)\n    return seen"
+    script = f"""{function("reused() RETURNS TABLE (a INT)", reused)} SELECT * FROM reused();
+        {function("so_far(n INT) RETURNS ARRAY<INT>", growing)}
+        SELECT CARDINALITY(so_far(n)) FROM {NUMBERS}"""
+    assert values(rainstorm, script) == [[0], [1], [1], [2], [3], [4]]
+    vectorized = "WITH ('vectorized' = 'true')"
+    for kind, code, clauses in [
+        ("TIMESTAMP_LTZ", "import datetime; return datetime.datetime(2020, 1, 1)", ""),
+        ("MAP<STRING, INT>", "return {None: 1}", ""),
+        ("DATE", "return n", vectorized),
+        ("STRING", "return 'abcd'", vectorized),
+    ]:
+        wrong = function(f"f(n INT) RETURNS {kind}", code, clauses)
+        script = f"DROP FUNCTION IF EXISTS f; {wrong} SELECT f(n) FROM {NUMBERS}"
+        assert "cannot call the Python function 'f'" in rainstorm.error(script)
+
+
+def test_a_submitted_script_has_its_own_function(api, rainstorm):
+    api.sql("CREATE TABLE answers (n INT)")
+    rainstorm.submit("own", f"{inverse()} INSERT INTO answers SELECT inv(n + 1) FROM {NUMBERS}")
+    rainstorm.wait_for_state("own", "finished")
+    assert api.sql("SELECT SUM(n) FROM answers") == [[7]]
+    assert api.sql("SHOW USER FUNCTIONS") == []
+
+
 def test_create_checks_the_interpreter_and_the_code(rainstorm, tmp_path):
     assert "line 1" in rainstorm.error(function("f() RETURNS INT", "def f(:"))
-    assert "defines no 'f'" in rainstorm.error(function("f() RETURNS INT", "def g(): pass"))
+    assert "has no `def f`" in rainstorm.error(function("f() RETURNS INT", "def g(): pass"))
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "bare"], check=True)
     for interpreter, message in [("bare/bin/python", "pyarrow"), ("absent", "--python")]:
         rainstorm.environment["RAINSTORM_PYTHON"] = str(tmp_path / interpreter)
@@ -189,6 +218,11 @@ def seen(n):
     api.sql(f"CREATE MATERIALIZED VIEW v {FRESH} AS SELECT seen(n) AS s FROM t")
     ((key, other, pid, parent),) = api.sql("SELECT s.key, s.other, s.pid, s.parent FROM v")
     assert (key, other, parent) == ("sesame", None, rainstorm.nodes["w1"].pid)
+    leak = "import os\nreturn int(os.environ['KEY'])"
+    api.sql(function("leak() RETURNS INT", leak, "WITH ('env.KEY' = '{{secret:key}}')"))
+    error = api.run("SELECT leak()").text
+    assert "ValueError" in error
+    assert "sesame" not in error
     ((job,),) = api.sql("SELECT job_id FROM rainstorm.materialized_views")
     wait_until("the log has it", lambda: "called with 7" in rainstorm.run("logs", "--job", job))
     rainstorm.kill_node("w1")

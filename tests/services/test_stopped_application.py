@@ -17,7 +17,10 @@ def test_a_history_a_python_function_and_a_webhook_continue(rainstorm):
     facts = json.loads((rainstorm.directory / "facts.json").read_text())
     with closing(Receiver()) as receiver:
         api = start(rainstorm, receiver)
-        assert [it["after"] for it in receiver.wait_for(2)] == [{"id": 1, "n": 2}, {"id": 2, "n": 3}]
+        assert [it["after"] for it in receiver.wait_for(2)] == [
+            {"id": 1, "n": 2},
+            {"id": 2, "n": 3},
+        ]
     assert [receiver.messages[0].id, receiver.messages[0].body.decode()] == facts["waiting"]
     past = [api.sql(f"SELECT SUM(n) FROM t AS OF {at}") for at in facts["timestamps"]]
     assert past == [[[1]], [[2]], [[5]]]

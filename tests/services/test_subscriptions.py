@@ -4,6 +4,7 @@ import json
 import random
 from collections import Counter
 
+import pytest
 from api import Api, refusal, result
 from host import wait_until
 from test_view_history import FRESH
@@ -68,12 +69,13 @@ def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
     rainstorm.start_cluster()
     api = Api.of(rainstorm)
     api.sql(f"""CREATE TABLE t (n INT) WITH ('connector' = 'http');
-        CREATE MATERIALIZED VIEW alert {FRESH} AS SELECT SUM(n) AS s FROM t HAVING SUM(n) > 5;
+        CREATE MATERIALIZED VIEW alert FRESHNESS = INTERVAL '1' HOUR AS
+        SELECT SUM(n) AS s FROM t HAVING SUM(n) > 5;
         ALTER MATERIALIZED VIEW alert {HISTORY}; ALTER TABLE t {HISTORY}""")
     start, _ = next(events(api, "SUBSCRIBE alert WITH (PROGRESS)"))
     for n in [9, -9]:
-        result(api.post("t", json.dumps({"n": n})))
-        api.sql("FLUSH")
+        at = result(api.post("t", json.dumps({"n": n})))["timestamp"]
+        wait_until("the view follows", lambda at=at: api.sql("SHOW HISTORY alert")[0][2] >= at)
     for name, expected in [("alert", [("+I", 9), ("-D", 9)]), ("t", [("+I", 9), ("+I", -9)])]:
         seen = []
         for _, rows in events(api, f"SUBSCRIBE {name} AS OF {start}"):
@@ -84,3 +86,15 @@ def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
     headers = {"Last-Event-ID": "yesterday"}
     response = api.request("POST", "streams", json={"sql": "SUBSCRIBE alert"}, headers=headers)
     assert refusal(response)[0] == 400
+
+
+def test_a_subscription_does_not_resume_in_a_later_table_of_the_same_name(rainstorm):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("CREATE TABLE t (n INT); INSERT INTO t VALUES (1)")
+    earlier, _ = next(events(api, "SUBSCRIBE t"))
+    api.sql("DROP TABLE t; CREATE TABLE t (n INT)")
+    with pytest.raises(RuntimeError, match="beyond the history"):
+        next(events(api, "SUBSCRIBE t", earlier))
+    own, _ = next(events(api, "SUBSCRIBE t"))
+    assert next(events(api, "SUBSCRIBE t", own)) == (own, [])

@@ -49,8 +49,6 @@ def test_each_alert_counts_once_although_a_worker_is_killed(rainstorm, page):  #
 
     try:
         run(start)
-        members = ["members", "--master", f"127.0.0.1:{ports['7400']}"]
-        wait_until("the worker joins", lambda: "worker" in rainstorm.attempt(*members).stdout)
         run(define)
         page.goto(f"http://127.0.0.1:{ports['4680']}")
         # The receiver gets the first message only after its sender has died.

@@ -5,6 +5,7 @@ import hmac
 import itertools
 import json
 import time
+from collections import Counter
 from contextlib import closing
 
 import pytest
@@ -72,6 +73,32 @@ def test_changes_arrive_in_order_and_signed(api, receiver):
     assert "whsec_" not in shown
 
 
+def test_the_updates_of_many_keys_delete_none(api, receiver):
+    api.sql(f"""INSERT INTO t (id, n)
+        SELECT CAST(n AS INT), 1 FROM generate_series(1, 9000) AS s (n);
+        CREATE SINK hook FROM t {options(receiver, ", 'batch.max-rows' = '9000'")};
+        UPDATE t SET n = 2""")
+
+    def operations():
+        return Counter(change["op"] for batch in receiver.accepted() for change in batch)
+
+    wait_until("all changes arrive", lambda: operations().total() >= 18000)
+    assert operations() == {"insert": 9000, "update": 9000}
+
+
+def test_a_sink_that_gains_dead_letters_gets_past_a_refusal(api, receiver):
+    api.sql(f"INSERT INTO t (id) VALUES (200); CREATE SINK hook FROM t {FRESH} {options(receiver)}")
+    receiver.answer = lambda it: (it.json["after"] or it.json["before"])["id"]
+    api.sql("INSERT INTO t (id) VALUES (422)")
+    wait_until("the sink is suspended", lambda: sink(api)["state"] == "suspended")
+    more = ", 'sink.dead-letter.table' = 'dead'"
+    api.sql(f"""DELETE FROM t WHERE id = 200; {DEAD};
+        CREATE OR REPLACE SINK hook FROM t {FRESH} {options(receiver, more)};
+        ALTER SINK hook RESUME""")
+    assert [it["op"] for it in receiver.wait_for(2)] == ["insert", "delete"]
+    wait_until("it is a dead letter", lambda: api.sql("SELECT payload FROM dead"))
+
+
 def test_a_bounded_job_posts_rows_in_batches(rainstorm, receiver):
     more = ", 'payload' = 'rows', 'batch.max-rows' = '2'"
     table = f"CREATE TEMPORARY TABLE hook (n BIGINT) {options(receiver, more)}"
@@ -92,7 +119,7 @@ def test_a_message_is_repeated_unchanged_also_after_a_restart(api, rainstorm, re
     wait_until("four attempts fail", lambda: len(receiver.messages) >= 5)
     times = [it.at for it in receiver.messages[1:5]]
     assert all(later - earlier > 0.9 for earlier, later in itertools.pairwise(times))
-    assert api.sql("INSERT INTO t (id) VALUES (3); SELECT COUNT(*) FROM v") == [[3]]
+    assert api.sql("INSERT INTO t (id) VALUES (3); FLUSH; SELECT COUNT(*) FROM v") == [[3]]
     wait_until("the sink shows why it waits", lambda: "answered" in str(sink(api)["error"]))
 
     for name in ["w1", "m1"]:

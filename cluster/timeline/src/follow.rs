@@ -59,7 +59,7 @@ impl Follower {
         let changed = relation.handle.changed.subscribe();
         let is_current = position.changed >= relation.stored.changed;
         let frontier = shared.state.schedule.frontier(relation.id).filter(|_| is_current);
-        count_subscribers(shared, url);
+        shared.state.count_subscribers(url);
         Some(Self {
             timeline: Arc::clone(timeline),
             url: url.to_owned(),
@@ -139,13 +139,6 @@ impl Drop for Follower {
         if let Some(relation) = shared.state.relations.get_mut(&self.url) {
             relation.followers.remove(&self.number);
         }
-        count_subscribers(&mut shared, &self.url);
-    }
-}
-
-fn count_subscribers(shared: &mut Shared, url: &str) {
-    if let Some(relation) = shared.state.relations.get(url) {
-        let count = relation.followers.values().filter(|position| position.is_eager).count();
-        shared.state.schedule.set_subscribers(relation.id, count);
+        shared.state.count_subscribers(&self.url);
     }
 }

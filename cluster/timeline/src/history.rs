@@ -49,6 +49,17 @@ impl Timeline {
         self.commit(entries, ()).await.map(drop)
     }
 
+    /// Records a relation that has never been written. The timestamps that its subscribers get are then
+    /// later than those of an earlier relation with its name, which AS OF thus refuses.
+    ///
+    /// # Errors
+    /// If its files cannot be listed, or the record cannot be stored.
+    pub async fn record(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
+        let url = &self.load(relation).await?.url;
+        let entries = self.with(url, |relation| relation.definition_entries())?;
+        if entries.is_empty() { Ok(()) } else { self.commit(entries, ()).await.map(drop) }
+    }
+
     /// Describes the history of a relation.
     ///
     /// # Errors

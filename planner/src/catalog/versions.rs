@@ -125,6 +125,10 @@ impl TableDefinition {
             };
             let earlier =
                 if is_target(later) { target() } else { former.or(job.exact_table(&later.name)) };
+            if earlier.is_none() && self.is_sink() && !is_target(later) {
+                // It has gained a dead-letter table.
+                updated.put_relation(relation.clone());
+            }
             let Some(earlier) = earlier.filter(|_| later.managed().is_none()) else { continue };
             let table = earlier.updated_by(later);
             if table != **earlier {

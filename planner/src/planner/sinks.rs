@@ -38,7 +38,7 @@ impl ScriptPlanner<'_> {
             if let Some(kept) = continued(&old, &sink) {
                 let change = if kept.table == old.table { "is unchanged" } else { "altered" };
                 self.push(Step::Done { message: format!("sink {} {change}", old.table.name) });
-                if address_of(&kept) != address_of(&old) {
+                if address_of(&kept) != address_of(&old) && !kept.table.notifies() {
                     let message = format!(
                         "{old} continues with the next changes; if the new options lead to another \
                          table, drop the sink and create it again"
@@ -192,12 +192,17 @@ fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<Materiali
             options.map(|(key, value)| (key.clone(), value.clone())).collect();
         (target.connector.clone(), options, target.is_key_declared.then(|| target.key.clone()))
     };
-    if old.query != new.query || identity(&target) != identity(&wanted) {
+    // A job can gain a dead-letter table, but not lose one.
+    let [letters, wanted_letters] =
+        [&target, &wanted].map(|it| it.options.get(SINK_DEAD_LETTER_TABLE.key));
+    let loses_letters = letters.is_some() && letters != wanted_letters;
+    if old.query != new.query || identity(&target) != identity(&wanted) || loses_letters {
         return None;
     }
     let mut table = TableDefinition::clone(&old.table);
     table.set_sink_target(&SinkTarget { options: wanted.options, ..target });
-    let mut record = old.record.clone();
+    let mut record =
+        Materialization { relations: new.record.relations.clone(), ..old.record.clone() };
     if record.freshness_ms != new.record.freshness_ms {
         let settings = crate::settings::Settings::of_view(
             &record.settings,

@@ -42,6 +42,7 @@ pub(super) struct Inputs {
     reads_pipe: bool,
     /// Whether the query has a pattern, a Python function or a source of changes, which the batch engine lacks.
     needs_streaming: bool,
+    calls_python: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
     /// The name of a table with a dead-letter table, which only a streaming job can write.
@@ -60,6 +61,7 @@ impl Inputs {
             suits_batch: false,
             reads_pipe: false,
             needs_streaming: false,
+            calls_python: !called_functions(plan)?.is_empty(),
             ordered_calls: Vec::new(),
             with_dead_letters: None,
         };
@@ -97,7 +99,7 @@ impl Inputs {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
-        if !called_functions(plan)?.is_empty() {
+        if inputs.calls_python {
             (inputs.needs_streaming, inputs.are_files) = (true, false);
         }
         if inputs.unbounded.is_none() {
@@ -158,7 +160,18 @@ pub(super) fn choose<S, B>(
         return with_dead_letters(table, inputs, stream).map(Planned::Stream);
     }
     match (mode, &inputs.unbounded) {
-        (_, None) if inputs.needs_streaming => stream(Coverage::All).map(Planned::Stream),
+        (_, None) if inputs.needs_streaming => {
+            stream(Coverage::All).map(Planned::Stream).map_err(|mut refused| {
+                let unsupported =
+                    refused.0.iter_mut().filter(|it| it.code == SqlErrorCode::Unsupported);
+                for error in unsupported.filter(|_| inputs.calls_python) {
+                    error.help.get_or_insert(
+                        "a query that calls a Python function runs in streaming mode".to_owned(),
+                    );
+                }
+                refused
+            })
+        }
         // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
         (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
         {

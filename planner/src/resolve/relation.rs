@@ -73,9 +73,7 @@ impl Resolver<'_> {
         scope: &mut Scope<'_>,
     ) -> Vec<StarColumn> {
         let span = factor.span();
-        if let Some(rows) = self.python_rows(factor) {
-            *factor = rows;
-        }
+        self.python_rows(factor).into_iter().for_each(|rows| *factor = rows);
         let returned = self.function_in_from(factor, scope);
         let is_function = returned.is_some();
         let is_refused = refuse_table_function(factor).is_some();

@@ -10,11 +10,11 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
+use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident, when};
 use rainstorm_core::graph::ChangelogMode;
 
 use crate::inspect::internal_name;
-use crate::python::first_call;
+use crate::python::{PythonCall, first_call};
 use crate::stream::{Results, derive};
 use crate::visit::Rewrite;
 
@@ -75,7 +75,8 @@ impl Values {
 
     /// Replaces with columns the volatile calls that can be evaluated over an input's rows.
     fn take(&mut self, expr: Expr, input: &DFSchema) -> Result<Expr> {
-        let replaced = expr.transform_down(|part| {
+        let replaced = expr.transform_down(|mut part| {
+            guard_arguments(&mut part)?;
             // A call in a branch is made only for the rows of that branch.
             let is_taken =
                 part.is_volatile_node() || is_conditional(&part) && first_call(&part).is_some();
@@ -133,7 +134,29 @@ impl Values {
     }
 }
 
+/// Makes the calls in the arguments of an aggregate only for the rows that pass its FILTER.
+fn guard_arguments(expr: &mut Expr) -> Result<()> {
+    let (arguments, filter) = match expr {
+        Expr::AggregateFunction(call) => (&mut call.params.args, &call.params.filter),
+        Expr::WindowFunction(call) => (&mut call.params.args, &call.params.filter),
+        _ => return Ok(()),
+    };
+    // A filter that draws a value could have another one when it is evaluated again.
+    let draws = |part: &Expr| {
+        let repeats = PythonCall::of(part).is_some_and(|(it, _)| it.function.is_deterministic);
+        Ok(part.is_volatile_node() && !repeats)
+    };
+    let Some(filter) = filter.as_deref().filter(|it| !it.exists(draws).unwrap_or(true)) else {
+        return Ok(());
+    };
+    for argument in arguments.iter_mut().filter(|it| first_call(it).is_some()) {
+        *argument = when(filter.clone(), std::mem::take(argument)).end()?;
+    }
+    Ok(())
+}
+
 fn is_conditional(expr: &Expr) -> bool {
     matches!(expr, Expr::Case(_))
+        || matches!(expr, Expr::ScalarFunction(it) if it.name() == "coalesce")
         || matches!(expr, Expr::BinaryExpr(it) if it.op.is_logic_operator())
 }

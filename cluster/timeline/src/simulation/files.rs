@@ -129,7 +129,7 @@ impl Simulation {
             for run in runs {
                 simulation.note("changes are merged");
                 let mut sum = Rows::default();
-                sum.add_parts(run.iter().flat_map(|change| &change.parts));
+                sum.add_parts(run.changes.iter().flat_map(|change| &change.parts));
                 simulation.relation_mut(index).replace(&run, sum.parts());
             }
             simulation.leader.locked_files.remove(&index);

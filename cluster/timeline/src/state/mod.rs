@@ -103,7 +103,15 @@ impl State {
         let (period, uses_clock) = (Duration::from_millis(view.period_ms), view.uses_clock);
         let inputs = inputs.unwrap_or_else(|| vec![self.missing_input()]);
         self.schedule.make_view(id, ViewShape { inputs, period, uses_clock }, at);
+        self.count_subscribers(url);
         self.check_inputs(id);
+    }
+
+    /// Tells the schedule who wants each change of a view at once. A history stands for absent subscribers.
+    pub(crate) fn count_subscribers(&mut self, url: &str) {
+        let Some(Relation { id, followers, stored, .. }) = self.relations.get(url) else { return };
+        let count = followers.values().filter(|position| position.is_eager).count();
+        self.schedule.set_subscribers(*id, count + usize::from(stored.history.is_some()));
     }
 
     /// Returns an id that no relation has.
@@ -183,7 +191,12 @@ impl State {
 
     fn apply_entry(&mut self, url: &str, entry: Entry, at: Timestamp) {
         match &entry {
-            Entry::Define { definition, .. } => self.register(definition).is_recorded = true,
+            Entry::Define { definition, .. } => {
+                let relation = self.register(definition);
+                if !std::mem::replace(&mut relation.is_recorded, true) {
+                    relation.known_since = at;
+                }
+            }
             Entry::Drop => return self.remove(url),
             _ => {}
         }
@@ -239,7 +252,10 @@ impl State {
             }
             Entry::End => self.schedule.end(id, at),
             Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
-            Entry::History { .. } => relation.is_history_full = false,
+            Entry::History { .. } => {
+                relation.is_history_full = false;
+                self.count_subscribers(url);
+            }
             Entry::Define { .. } | Entry::Drop => {}
         }
         if may_break_views {

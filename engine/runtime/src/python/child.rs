@@ -30,6 +30,8 @@ use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 const RUNNER: &str = include_str!("runner.py");
+/// Takes the runner from the environment, so that the command line stays readable.
+const LAUNCHER: &str = "import os; exec(os.environ.pop('RAINSTORM_RUNNER'))";
 /// The variables that a child inherits. They say where programs and packages are.
 const INHERITED: [&str; 6] = ["HOME", "LANG", "PATH", "PYENV_VERSION", "PYTHONPATH", "TMPDIR"];
 /// How often the memory of a child is measured.
@@ -92,7 +94,8 @@ impl Child {
         let (interpreter, options) =
             (Permissions::current().interpreter()?, Options::new(&function.options));
         let mut command = Command::new(&interpreter);
-        command.args(["-u", "-c", RUNNER]).env_clear().env("PYTHONIOENCODING", "utf-8");
+        command.args(["-u", "-c", LAUNCHER, &function.name]).env_clear();
+        command.env("RAINSTORM_RUNNER", RUNNER).env("PYTHONIOENCODING", "utf-8");
         command.envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
         let mut secrets = Vec::new();
         for (name, value) in function.variables().filter(|_| !matches!(purpose, Purpose::Check)) {
@@ -135,6 +138,11 @@ impl Child {
         let mut sender = Sender(requests);
         sender.send(description.to_string().as_bytes()).await;
         Ok((child, sender))
+    }
+
+    /// Hides the secrets of its environment in a text.
+    pub(super) fn redact(&self, text: &str) -> String {
+        redacted(&self.secrets, text.as_bytes())
     }
 
     /// Awaits something else, and meanwhile watches the memory.

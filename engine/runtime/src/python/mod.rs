@@ -74,7 +74,9 @@ pub(crate) async fn serve(
             loop {
                 match child.next_frame().await? {
                     Frame::Ready(open_calls) => concurrency.store(open_calls, Relaxed),
-                    Frame::Answer(stream) => break answer(types::decode(&stream, result)?),
+                    Frame::Answer(stream) => {
+                        break answer(types::decode(&stream, result, |it| child.redact(it))?);
+                    }
                 }
             }
         }

@@ -28,7 +28,8 @@ import threading
 import time
 import traceback
 import types
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+import uuid
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
 
 HEADER = struct.Struct("<cI")
@@ -106,7 +107,7 @@ class Code:
             if importlib.util.find_spec(package) is None:
                 raise ModuleNotFoundError(f"No module named '{package}'")
         elif self.handler not in self.compile().co_names:
-            raise NameError(f"the code defines no '{self.handler}'; set the option 'handler'")
+            raise NameError(f"the code has no `def {self.handler}` and no `return`")
 
     def load(self) -> Callable[..., Any]:
         if self.dotted:
@@ -142,11 +143,20 @@ def checked(value: Any, kind: Any) -> Any:
         return digits.quantize(decimal.Decimal(str(value)), decimal.Decimal(1).scaleb(-kind.scale))
     elif pa.types.is_floating(kind) and isinstance(value, (int, decimal.Decimal)):
         return float(value)
+    elif pa.types.is_string(kind) and isinstance(value, uuid.UUID):
+        return str(value)
+    elif pa.types.is_binary(kind) and isinstance(value, bytearray):
+        return bytes(value)
+    elif pa.types.is_timestamp(kind) and (value.tzinfo is None) != (kind.tz is None):
+        wanted = ()
     elif pa.types.is_temporal(kind):
         wanted = (datetime.date, datetime.time, datetime.timedelta, tuple)
     elif pa.types.is_map(kind):
-        entries = value.items() if isinstance(value, Mapping) else value
-        return [(checked(k, kind.key_type), checked(v, kind.item_type)) for k, v in entries]
+        if None not in (entries := dict(value)):
+            return {
+                checked(k, kind.key_type): checked(v, kind.item_type) for k, v in entries.items()
+            }
+        wanted = ()
     elif pa.types.is_struct(kind):
         fields = [value[it.name] for it in kind] if isinstance(value, Mapping) else value
         if not isinstance(fields, str) and len(fields) == kind.num_fields:
@@ -159,6 +169,36 @@ def checked(value: Any, kind: Any) -> Any:
     if not isinstance(value, wanted):
         raise TypeError
     return value
+
+
+class Mistyped:
+    """Stands for a value that does not have its type."""
+
+    def __init__(self, value: Any) -> None:
+        self.text = repr(value)
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+def copied(value: Any, kind: Any) -> Any:
+    """Returns a value that stays the same if the function changes its object later."""
+    if isinstance(value, Iterator):
+        value = list(value)
+    try:
+        return checked(value, kind)
+    except (TypeError, ValueError, LookupError, AttributeError, ArithmeticError):
+        return Mistyped(value)
+
+
+def family(kind: Any) -> str:
+    """Names the types between which the result of a vectorized function is converted."""
+    tests = pa.types.is_integer, pa.types.is_floating, pa.types.is_decimal
+    if any(test(kind) for test in tests):
+        return "number"
+    if pa.types.is_dictionary(kind):
+        return family(kind.value_type)
+    return re.split(r"[^a-z]", re.sub(r"^(large|fixed_size)_", "", str(kind)))[0]
 
 
 def to_python(column: Any) -> list[Any]:
@@ -197,16 +237,20 @@ class Function:
             self.parent.end(b"M")
         return f"it raised {self.code.describe(error)}"
 
-    def as_table(self, rows: Iterable[Any] | None) -> list[Any]:
+    def as_row(self, row: Any) -> Any:
         """With one column, a row may also be its bare value."""
-        if isinstance(rows, (str, bytes, Mapping)):
-            raise TypeError("a table function must yield its rows, or return a list of them")
-        rows = [] if rows is None else list(rows)
         names, kind = self.description["columns"], self.kind.value_type
-        if len(names) > 1 or pa.types.is_nested(kind):
-            return rows
-        named = (row[names[0]] if isinstance(row, Mapping) else row for row in rows)
-        return [row[0] if type(row) is tuple and len(row) == 1 else row for row in named]
+        if len(names) == 1 and not pa.types.is_nested(kind):
+            row = row[names[0]] if isinstance(row, Mapping) else row
+            row = row[0] if isinstance(row, (tuple, list)) and len(row) == 1 else row
+        return copied(row, kind)
+
+    def as_result(self, result: Any) -> Any:
+        if not self.is_table:
+            return copied(result, self.kind)
+        if isinstance(result, (str, bytes, Mapping)):
+            raise TypeError("a table function must yield its rows, or return a list of them")
+        return [] if result is None else [self.as_row(row) for row in result]
 
     def to_arrow(self, results: list[Any], errors: Errors) -> Any:
         kind = self.kind
@@ -224,18 +268,21 @@ class Function:
                 values.append(pa.array([checked(result, kind)], kind))
             except Exception:
                 values.append(pa.nulls(1, kind))
-                errors[index] = f"its result {result!r:.100} does not have the declared type"
+                errors[index] = (
+                    f"its result {result!r:.100} does not have the declared type, {kind}"
+                )
         return pa.concat_arrays(values)
 
     def call_each(self, rows: Any, errors: Errors) -> Any:
         arguments = [iter(to_python(column)) for column in rows.columns]
         empty = itertools.repeat((), rows.num_rows)
         calls = map(self.call, *arguments) if arguments else itertools.starmap(self.call, empty)
+        may_change = pa.types.is_nested(self.kind) or pa.types.is_binary(self.kind)
         results = self.results = []
         while len(results) < rows.num_rows:
             try:
                 # After an exception, this continues with the next row.
-                results.extend(map(self.as_table, calls) if self.is_table else calls)
+                results.extend(map(self.as_result, calls) if may_change else calls)
                 if len(results) < rows.num_rows:
                     raise StopIteration
             except Exception as error:
@@ -252,8 +299,12 @@ class Function:
             results = self.call(*rows.columns)
             if isinstance(results, pa.ChunkedArray):
                 results = results.combine_chunks()
+            elif isinstance(results, (str, bytes, Mapping)):
+                raise TypeError("a vectorized function must return an array")
             elif not isinstance(results, pa.Array):
                 results = pa.array(results)
+            if family(results.type) not in ("null", family(self.kind)):
+                raise TypeError(f"it has returned an array of {results.type}, not of {self.kind}")
             if len(results) == rows.num_rows:
                 return results.cast(self.kind)
             errors[first] = f"it has returned {len(results)} results for {rows.num_rows} rows"
@@ -291,10 +342,9 @@ class Function:
             self.answer(call(rows, errors) if rows.num_rows else pa.nulls(0, self.kind), errors)
 
     async def call_once(self, row: Sequence[Any]) -> Any:
-        if self.is_generator:
-            return self.as_table([it async for it in self.call(*row)])
-        result = await self.call(*row)
-        return self.as_table(result) if self.is_table else result
+        if self.is_generator and self.is_table:
+            return [self.as_row(it) async for it in self.call(*row)]
+        return self.as_result(await self.call(*row))
 
     async def serve_concurrently(self) -> None:
         """Starts the calls in the order of their rows, and answers in the order of the requests."""

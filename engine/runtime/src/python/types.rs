@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray, new_empty_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamReader;
@@ -44,18 +44,24 @@ pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
     encode().map_err(|error| Error::compute("send rows to a Python function", error))
 }
 
-/// Decodes an answer: the results, which get this type, and the errors.
-pub(super) fn decode(stream: &[u8], result: &DataType) -> Result<RecordBatch> {
+/// Decodes an answer: the results, which get this type, and the errors, which are redacted.
+pub(super) fn decode(
+    stream: &[u8],
+    result: &DataType,
+    redact: impl Fn(&str) -> String,
+) -> Result<RecordBatch> {
     let decode = || {
         let malformed = || ArrowError::IpcError("the answer is malformed".to_owned());
         let rows = StreamReader::try_new(stream, None)?.next().ok_or_else(malformed)??;
         let [results, errors] = rows.columns() else { return Err(malformed()) };
         let results =
             if results.is_empty() { new_empty_array(result) } else { adapt(results, result)? };
-        RecordBatch::try_from_iter([
-            ("result", results),
-            ("error", adapt(errors, &DataType::Utf8)?),
-        ])
+        let mut errors = adapt(errors, &DataType::Utf8)?;
+        if errors.null_count() < errors.len() {
+            let texts = errors.as_string::<i32>().iter().map(|error| error.map(&redact));
+            errors = Arc::new(texts.collect::<StringArray>());
+        }
+        RecordBatch::try_from_iter([("result", results), ("error", errors)])
     };
     decode().map_err(|error| Error::compute("read the results of a Python function", error))
 }

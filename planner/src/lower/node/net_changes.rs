@@ -27,9 +27,13 @@ impl Lowering<'_> {
             Some(changes) => changes.trim().eq_ignore_ascii_case("net"),
             None => is_sink || table.implementation().is_some_and(Connector::notifies),
         };
-        // A sink reads the net changes of each tick, with the two rows of an update together.
+        // A sink reads the net changes of each tick, but all retractions before the insertions.
         let is_net = is_sink && (key.is_empty() || is_in_key_order(query, key));
-        if !is_wanted || is_net || query.properties.changes == ChangelogMode::AppendOnly {
+        let has_key = !key.is_empty() || !query.properties.upsert_keys.is_empty();
+        if !is_wanted
+            || (is_net && !has_key)
+            || query.properties.changes == ChangelogMode::AppendOnly
+        {
             return Ok(nodes);
         }
         let columns = query.plan.schema().fields().len();
@@ -38,7 +42,7 @@ impl Lowering<'_> {
         };
         let keys = if key.is_empty() { derived() } else { key.to_vec() };
         let first = Relation::of_node(nodes[0], columns);
-        let spec = OperatorSpec::NetChanges(NetChangesSpec { keys: keys.clone() });
+        let spec = OperatorSpec::NetChanges(NetChangesSpec { keys: keys.clone(), is_net });
         Ok(self
             .append_by_keys(Relation { nodes, ..first }, &keys, spec, &[], ChangelogMode::Retract)?
             .nodes)

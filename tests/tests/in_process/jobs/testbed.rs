@@ -97,7 +97,7 @@ impl Testbed {
                 }
                 Event::Message(message) => answer.messages.push(message),
                 Event::Warning(warning) => answer.warnings.push(warning),
-                Event::RowsFinished(_) => {}
+                Event::RowsFinished(_) | Event::Complete(_) => {}
                 Event::RowsStarted(started) => {
                     answer.batches.clear();
                     answer.started = Some(started);

@@ -54,15 +54,8 @@ impl Scripts {
                  or manage users; log in with a password, as with `rainstorm sql` or psql",
             ));
         }
-        for step in planned.steps.iter().filter(|_| !is_resumed) {
-            let Step::Pipeline(PipelineStep::CheckPython(function)) = step else { continue };
-            if request.variables.contains_key(RESTRICTED) {
-                return Err(denied(
-                    "a restricted token, such as the console's, cannot create a Python function; log in \
-                     with a password, as with `rainstorm sql` or psql",
-                ));
-            }
-            Box::pin(rainstorm_engine::python::check(function, &self.node.connectors)).await?;
+        if !is_resumed {
+            self.check_python(request, &planned.steps).await?;
         }
         let Some(user) = planned.user.as_ref().filter(|it| it.as_owner().is_some()) else {
             return Ok(());
@@ -95,6 +88,21 @@ impl Scripts {
             if has_run(&record) {
                 check_owner(user, name, &record)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Checks the Python functions that a script creates.
+    async fn check_python(&self, request: &ExecuteRequest, steps: &[Step]) -> Result<(), Stop> {
+        for step in steps {
+            let Step::Pipeline(PipelineStep::CheckPython(function)) = step else { continue };
+            if request.variables.contains_key(RESTRICTED) {
+                return Err(denied(
+                    "a restricted token, such as the console's, cannot create a Python function; log in \
+                     with a password, as with `rainstorm sql` or psql",
+                ));
+            }
+            Box::pin(rainstorm_engine::python::check(function, &self.node.connectors)).await?;
         }
         Ok(())
     }

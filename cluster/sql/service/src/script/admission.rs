@@ -57,7 +57,7 @@ impl ScriptRun {
                     .to_owned(),
             ));
         }
-        let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(it) if super::pipeline::columns_of(it).is_none());
+        let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(it) if super::pipeline::changes_catalog(it));
         if self.session.is_empty() && steps.iter().any(changes_pipeline) {
             let message = "views and sources belong to the catalog, and a script changes only its own definitions: use `rainstorm sql`";
             return Err(invalid(message.to_owned()));

@@ -32,6 +32,11 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
     }
 }
 
+/// Returns whether a step acts on an object of the shared catalog, which a script may not do.
+pub(super) fn changes_catalog(step: &PipelineStep) -> bool {
+    columns_of(step).is_none() && !matches!(step, PipelineStep::CheckPython(_))
+}
+
 impl ScriptRun {
     pub(super) async fn pipeline_step(
         &self,

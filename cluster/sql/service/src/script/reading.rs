@@ -345,7 +345,9 @@ impl ScriptRun {
         (reader.settings.is_strict, reader.settings.timeout) = (false, FLUSH_INTERVAL);
         let (floor, catalog) = (reader.floor.get(), scripts.planner.catalog.snapshot().await?);
         let served = catalog.catalog.materialized_views().filter(|(view, it)| {
-            it.served.is_some() && view.draft().is_none_or(|it| !it.is_transient)
+            it.served.is_some()
+                && view.draft().is_none_or(|it| !it.is_transient)
+                && !view.notifies()
         });
         let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
         let waits = names.iter().map(|name| scripts.await_view(&timeline, name, floor, &reader));

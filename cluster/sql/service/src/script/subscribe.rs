@@ -52,6 +52,9 @@ impl Scripts {
         let SubscriptionOptions { has_checkpoints, has_snapshot, as_of, .. } =
             subscriber.subscription.options;
         let (relations, mut reader) = ([Arc::clone(&subscriber.relation)], reader.clone());
+        if !subscriber.subscription.view.is_materialized_view() {
+            timeline.record(&subscriber.relation).await?;
+        }
         let as_of = match as_of {
             Some(at) => Some(self.reached(&timeline, at).await?),
             None => None,

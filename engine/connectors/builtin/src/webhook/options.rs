@@ -58,7 +58,8 @@ pub(super) const ALL: &[OptionSpec] = &[
     ACCEPT_DUPLICATES,
 ];
 /// The options that apply to the messages that wait, too.
-pub(super) const OF_CONNECTION: &[OptionSpec] = &[URL, SECRET, HEADER, TIMEOUT];
+pub(super) const OF_CONNECTION: &[OptionSpec] =
+    &[URL, SECRET, HEADER, TIMEOUT, SINK_DEAD_LETTER_TABLE];
 
 const HEADER_PREFIX: &str = "header.";
 /// The headers that the connector sets.

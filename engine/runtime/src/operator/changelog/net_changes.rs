@@ -21,6 +21,7 @@ use crate::state::{StateReader, StateWriter};
 /// State: none.
 pub(crate) struct NetChanges {
     keys: Vec<usize>,
+    is_net: bool,
     schema: SchemaRef,
     table: GroupTable,
     /// By the ids of the table. A row whose sum is zero is removed at once.
@@ -43,6 +44,7 @@ impl NetChanges {
     pub(crate) fn new(spec: &NetChangesSpec, node: &OperatorNode) -> Result<Self> {
         Ok(Self {
             keys: spec.keys.clone(),
+            is_net: spec.is_net,
             schema: Arc::clone(&node.output),
             table: GroupTable::of_rows(node.output.fields())?,
             rows: Vec::new(),
@@ -76,8 +78,13 @@ impl Operator for NetChanges {
         _port: usize,
         batch: Batch,
         _now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<()> {
+        // So the first rows of a large relation need not fit in memory.
+        let only_inserts = batch.weights().is_none_or(|it| it.values().iter().all(|it| *it > 0));
+        if self.is_net && only_inserts && self.rows.is_empty() {
+            return out.push(batch);
+        }
         let (rows, mut ids) = (batch.rows(), Vec::new());
         let hashes = hash_keys(rows, &(0..rows.num_columns()).collect::<Vec<_>>())?;
         self.table.intern(rows.num_rows(), rows.columns(), &hashes, &mut ids)?;

@@ -19,6 +19,14 @@ pub(super) struct Inputs {
     polled: Vec<Arc<TableDefinition>>,
 }
 
+/// Returns whether a view or a table of a source has no rows yet, or a view is about to get others.
+pub(super) fn is_being_built(table: &TableDefinition) -> bool {
+    let record = table.materialization();
+    table.generation().is_some_and(|id| id.number == 0)
+        || record
+            .is_some_and(|it| it.served.is_none_or(|served| served != it.build && !it.is_suspended))
+}
+
 /// Returns the followed tables of a view as a catalog defines them.
 pub(super) fn followed(
     record: &Materialization,

@@ -287,8 +287,8 @@ impl Reconciler {
             return Ok(AT_ONCE);
         }
         // It would have to be built again once that input is.
-        let awaits_input =
-            stored.submission.is_none() && tables.iter().any(|it| is_being_built(it));
+        let awaits_input = stored.submission.is_none()
+            && tables.iter().any(|it| super::inputs::is_being_built(it));
         if !awaits_input {
             self.start(view, record, catalog, stored.submission.is_none()).await?;
         }
@@ -493,12 +493,4 @@ impl Reconciler {
         }
         Ok(Wait::Catalog)
     }
-}
-
-/// Returns whether a view or a table of a source has no rows yet, or a view is about to get others.
-fn is_being_built(table: &TableDefinition) -> bool {
-    let record = table.materialization();
-    table.generation().is_some_and(|id| id.number == 0)
-        || record
-            .is_some_and(|it| it.served.is_none_or(|served| served != it.build && !it.is_suspended))
 }

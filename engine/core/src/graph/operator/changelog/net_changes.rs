@@ -14,9 +14,11 @@ use crate::graph::{Facts, OperatorNode, RequiredDistribution, Spec};
 pub struct NetChangesSpec {
     /// Indices of the key columns. The changes of a key are emitted together, the retractions first.
     pub keys: Vec<usize>,
+    /// Whether the input is already net, so that only the two rows of each update must be paired.
+    pub is_net: bool,
 }
 
-fields!(NetChangesSpec { keys });
+fields!(NetChangesSpec { keys, is_net });
 
 impl Spec for NetChangesSpec {
     fn facts(&self) -> Facts {
