@@ -276,6 +276,8 @@ pub struct RowFilter {
 pub struct WantedKeys {
     /// The expression.
     pub key: Arc<dyn PhysicalExpr>,
+    /// The name of the column, if the expression is one.
+    pub column: Option<String>,
     /// The values. Equal values have equal bytes.
     pub values: ArrayRef,
 }

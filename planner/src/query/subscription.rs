@@ -70,6 +70,7 @@ pub(crate) fn bind_row_filter(
         let keys = keys.map(|(key, values)| {
             Ok::<_, datafusion::error::DataFusionError>(WantedKeys {
                 key: physical(key, &schema)?,
+                column: key.try_as_col().map(|column| column.name.clone()),
                 values,
             })
         });

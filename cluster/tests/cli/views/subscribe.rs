@@ -126,6 +126,9 @@ async fn as_of_reads_the_history_and_no_further() {
     let at = first.checkpoint;
     cluster.sql("UPDATE t SET n = 2; DELETE FROM t").await;
 
+    let one = format!("t WHERE id = 1 WITH (SNAPSHOT) AS OF {at}");
+    let mut one = Subscriber::start(&cluster, &one, "op,timestamp,id,n").await;
+    one.receives(&[("+I", "1,1")]).await;
     let resumed = format!("t AS OF {at}");
     let mut resumed = Subscriber::start(&cluster, &resumed, "op,timestamp,id,n").await;
     resumed.receives(&[("-U", "1,1"), ("+U", "1,2")]).await;

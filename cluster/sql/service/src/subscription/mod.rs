@@ -81,7 +81,8 @@ impl Subscriber {
         let mut route = self.route(leader, &position).await?;
         self.announce().await?;
         if let Some(snapshot) = snapshot {
-            self.send_snapshot(self.time(&position, position.complete), snapshot).await?;
+            self.send_snapshot(leader.timeline, self.time(&position, position.complete), snapshot)
+                .await?;
         }
         self.complete(position.complete).await?;
         let clock = Arc::clone(&self.context.clock);

@@ -8,14 +8,14 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot, net};
+use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot, conform, net};
 use rainstorm_engine::connector::http::read_log;
 use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Error, RowKind};
 use rainstorm_planner::script::Subscription;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_timeline::{Definition, Timestamp};
+use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
 use super::net::{MEMORY_HOLDER, NetChanges, failed};
 use super::shape::Shape;
@@ -84,9 +84,18 @@ impl Subscriber {
     }
 
     /// Sends the rows of a snapshot. `time` is their checkpoint or their timestamp.
-    pub(super) async fn send_snapshot(&self, time: u64, snapshot: Snapshot) -> Result<(), Stop> {
+    pub(super) async fn send_snapshot(
+        &self,
+        timeline: &Arc<Timeline>,
+        time: u64,
+        snapshot: Snapshot,
+    ) -> Result<(), Stop> {
         let rows = if snapshot.relation.is_log {
             read_log(&snapshot, &self.context)
+        } else if let Some(key) = self.shape.only_key(&snapshot.relation) {
+            let (found, columns) =
+                (timeline.rows_with_keys(&snapshot, &[key]).await?, Arc::clone(&self.shape.read));
+            stream::iter(found).map(move |rows| conform(&rows, &columns)).boxed()
         } else {
             snapshot.read(&self.shape.read, &self.context)
         };

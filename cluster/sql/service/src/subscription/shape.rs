@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::AsArray as _;
+use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::connector::filesystem::managed::conform;
@@ -45,6 +45,13 @@ impl Shape {
     /// Returns whether rows that differ in `read` may be equal in `sent`.
     pub(super) fn drops_columns(&self) -> bool {
         self.read.fields().len() > self.sent.fields().len()
+    }
+
+    /// Returns the value of a relation's key that the filter demands, if there is just one.
+    pub(super) fn only_key(&self, relation: &Definition) -> Option<RecordBatch> {
+        let keys = self.filter.as_ref()?.keys.as_ref().filter(|keys| keys.values.len() == 1)?;
+        let column = keys.column.as_deref().filter(|column| relation.key_names() == [*column])?;
+        RecordBatch::try_from_iter([(column, Arc::clone(&keys.values))]).ok()
     }
 
     /// Returns the rows that pass the filter, with the columns `sent`.
