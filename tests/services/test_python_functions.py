@@ -137,12 +137,12 @@ def test_an_exception_names_the_line_and_the_row_or_becomes_a_dead_letter(rainst
 
 
 def test_a_crash_a_hang_or_too_much_memory_fails_only_the_query(api):
-    limits = "WITH ('timeout' = '2 s', 'memory-limit' = '500 mb')"
-    for name, code, message in [
-        ("crash", "import os; os.abort(); return 1", "SIGABRT"),
-        ("hang", "while True: pass\nreturn 1", "'timeout'"),
-        ("grow", "return len(b'x' * 2**30)", "'memory-limit'"),
-        ("wrong", "return 1.5", "does not have the declared type"),
+    short, small = "WITH ('timeout' = '1 s')", "WITH ('memory-limit' = '200 mb')"
+    for name, code, limits, message in [
+        ("crash", "import os; os.abort(); return 1", "", "SIGABRT"),
+        ("hang", "while True: pass\nreturn 1", short, "'timeout'"),
+        ("grow", "import time; x = b'x' * 2**28; return time.sleep(50)", small, "'memory-limit'"),
+        ("wrong", "return 1.5", "", "does not have the declared type"),
     ]:
         api.sql(function(f"{name}() RETURNS INT", code, limits))
         assert message in api.run(f"SELECT {name}()").text

@@ -191,12 +191,7 @@ impl State {
 
     fn apply_entry(&mut self, url: &str, entry: Entry, at: Timestamp) {
         match &entry {
-            Entry::Define { definition, .. } => {
-                let relation = self.register(definition);
-                if !std::mem::replace(&mut relation.is_recorded, true) {
-                    relation.known_since = at;
-                }
-            }
+            Entry::Define { definition, .. } => self.register(definition).note_recorded(at),
             Entry::Drop => return self.remove(url),
             _ => {}
         }
@@ -242,11 +237,7 @@ impl State {
                     self.schedule.change_table(id, at);
                 }
             }
-            Entry::Lose { until } => {
-                // Earlier files cannot be read without those changes.
-                let last = relation.bases.last().map_or(until, |(from, _)| until.min(*from));
-                relation.bases.retain(|(from, _)| *from >= last);
-            }
+            Entry::Lose { until } => relation.drop_bases_before(until),
             Entry::Period { period_ms } => {
                 self.schedule.set_period(id, Duration::from_millis(period_ms));
             }

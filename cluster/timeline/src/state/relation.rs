@@ -178,6 +178,19 @@ impl Relation {
         (self.handle.url.clone(), Entry::Define { definition, foreign, rows })
     }
 
+    /// Notes that the record at a timestamp has its definition.
+    pub(super) fn note_recorded(&mut self, at: Timestamp) {
+        if !std::mem::replace(&mut self.is_recorded, true) {
+            self.known_since = at;
+        }
+    }
+
+    /// Forgets the files that cannot be read without the lost changes up to a timestamp.
+    pub(super) fn drop_bases_before(&mut self, until: Timestamp) {
+        let last = self.bases.last().map_or(until, |(from, _)| until.min(*from));
+        self.bases.retain(|(from, _)| *from >= last);
+    }
+
     /// Returns the entries that must precede its first one.
     pub(crate) fn definition_entries(&self) -> Vec<(String, Entry)> {
         Vec::from_iter((!self.is_recorded).then(|| self.definition_entry()))

@@ -105,7 +105,10 @@ impl Child {
         }
         let (mut process, socket, lifeline) = spawn(command).map_err(|error| {
             let interpreter = interpreter.display();
-            Error::Invalid(format!("cannot start the Python interpreter '{interpreter}': {error}; name another with --python"))
+            Error::Invalid(format!(
+                "cannot start the Python interpreter '{interpreter}': {error}; \
+                 name another with --python"
+            ))
         })?;
         let (secrets, (frames, requests)) = (Arc::<[_]>::from(secrets), socket.into_split());
         let output = log_output(function.name.clone(), process.stderr.take(), Arc::clone(&secrets));

@@ -177,6 +177,8 @@ fn through(operator: &OperatorNode, input: &Lineage) -> Lineage {
         OperatorSpec::Filter(predicate) => {
             output.conditions.extend(split_conjunction(predicate).into_iter().map(term));
         }
+        // The same rows are written in the end, so a restored job may gain or lose it.
+        OperatorSpec::NetChanges(_) => {}
         OperatorSpec::ChangelogEncode(_) => {
             output.columns.insert(0, Term::named("row kind", operator.output.field(0).name()));
         }
