@@ -292,6 +292,12 @@ def test_the_relay_delays_datagrams_and_their_replies(relayed):
         assert time.monotonic() - start >= 0.2
 
 
+def test_each_subscriber_gets_the_changes_of_its_key(measured):
+    delay, _ = measured("subscribers", "--size", "subscribers=20", "--seconds", "1").values()
+    assert delay.rows == 3000
+    assert delay.values[0] > 0
+
+
 def test_the_rate_is_measured_through_relays(measured):
     figures = measured("relay", "--events", "10000", "--measure-queries", "q4")
     assert list(figures) == ["q4", "geometric mean"]

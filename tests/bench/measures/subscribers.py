@@ -86,6 +86,7 @@ class Subscribers:
             delays = [(await self.wait_for(key, due) - due) * 1000 for key, due in written]
             for task in self.tasks:
                 task.cancel()
+            await asyncio.gather(*self.tasks, return_exceptions=True)
         return [
             latency(f"from an INSERT until one of {self.count:,} subscribers has it", delays),
             Figure("memory of the master for each subscriber: KiB", KEYS, [added]),

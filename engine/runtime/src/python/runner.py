@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import asyncio
+import contextlib
 import datetime
 import decimal
 import fcntl
@@ -36,6 +37,7 @@ HEADER = struct.Struct("<cI")
 PROGRESS_INTERVAL = 0.5
 DOTTED_NAME = re.compile(r"\s*([\w.]+)[.:](\w+)\s*")
 ERROR_CHARACTERS_MAX = 1000
+SEND_BUFFER_BYTES = 4 << 20
 
 Errors = dict[int, str]
 
@@ -45,6 +47,9 @@ class Parent:
 
     def __init__(self) -> None:
         self.socket = socket.socket(fileno=os.dup(0))
+        # If an answer fits, the next calls need not wait until the worker has read it.
+        with contextlib.suppress(OSError):
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
         self.frames = self.socket.makefile("rb")
         self.lock = threading.Lock()
         # The kernel signals this process group when the worker's end of the pipe closes.
