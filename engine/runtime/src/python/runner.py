@@ -19,6 +19,7 @@ import json
 import linecache
 import numbers
 import os
+import queue
 import re
 import signal
 import socket
@@ -337,13 +338,21 @@ class Function:
             writer.write_batch(batch)
         self.parent.send(b"A", stream.getvalue().to_pybytes())
 
-    def read(self) -> Any:
-        return pa.ipc.open_stream(self.parent.read()).read_next_batch()
+    def read_ahead(self, put: Callable[[Any], object]) -> None:
+        """Receives requests while calls run. The worker's queue bounds their number."""
+
+        def read_all() -> None:
+            while True:
+                put(pa.ipc.open_stream(self.parent.read()).read_next_batch())
+
+        threading.Thread(target=read_all, daemon=True).start()
 
     def serve(self) -> None:
         call = self.call_vectorized if self.description["is_vectorized"] else self.call_each
+        requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self.read_ahead(requests.put)
         while True:
-            rows, errors = self.read(), Errors()
+            rows, errors = requests.get(), Errors()
             self.answer(call(rows, errors) if rows.num_rows else pa.nulls(0, self.kind), errors)
 
     async def call_once(self, row: Sequence[Any]) -> Any:
@@ -359,10 +368,6 @@ class Function:
         )
         requests: asyncio.Queue[Any] = asyncio.Queue()
         started: asyncio.Queue[tuple[list[Awaitable[Any]], Errors]] = asyncio.Queue()
-
-        def read_all() -> None:
-            while True:
-                loop.call_soon_threadsafe(requests.put_nowait, self.read())
 
         async def call(row: Sequence[Any], index: int, errors: Errors) -> Any:
             timer = loop.call_later(self.description["timeout"], self.parent.end, b"T")
@@ -394,7 +399,7 @@ class Function:
                 calls, errors = await started.get()
                 self.answer(self.to_arrow([await it for it in calls], errors), errors)
 
-        threading.Thread(target=read_all, daemon=True).start()
+        self.read_ahead(lambda rows: loop.call_soon_threadsafe(requests.put_nowait, rows))
         await asyncio.gather(start_all(), answer_all())
 
 
