@@ -3,6 +3,7 @@
 import json
 import random
 from collections import Counter
+from itertools import islice
 
 import pytest
 from api import Api, refusal, result
@@ -98,3 +99,32 @@ def test_a_subscription_does_not_resume_in_a_later_table_of_the_same_name(rainst
         next(events(api, "SUBSCRIBE t", earlier))
     own, _ = next(events(api, "SUBSCRIBE t"))
     assert next(events(api, "SUBSCRIBE t", own)) == (own, [])
+
+
+def test_a_table_of_a_source_has_a_history(postgres, rainstorm):
+    postgres.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES; ALTER TABLE shop.t {HISTORY}")
+    start, rows = next(events(api, "SUBSCRIBE shop.t (n)"))
+    assert [(op, n) for op, _, n in rows] == [("+I", 1)]
+    postgres.sql("UPDATE t SET n = 2")
+    postgres.sql("DELETE FROM t")
+    wait_until("the source follows", lambda: api.sql("SELECT * FROM shop.t") == [])
+    changes = (row for _, rows in events(api, "SUBSCRIBE shop.t", start) for row in rows)
+    assert [(op, n) for op, _, _, n in islice(changes, 3)] == [("-U", 1), ("+U", 2), ("-D", 2)]
+    assert api.sql(f"SELECT n FROM shop.t AS OF {start}") == [[1]]
+
+
+def test_a_subscription_resumes_under_another_leader(rainstorm):
+    rainstorm.start_cluster(masters=3)
+    leader = rainstorm.leader()
+    api = Api.of(rainstorm, "m2" if leader == "m1" else "m1")
+    api.sql(f"CREATE TABLE t (id INT PRIMARY KEY); ALTER TABLE t {HISTORY}")
+    start, _ = next(events(api, "SUBSCRIBE t"))
+    api.sql("INSERT INTO t VALUES (1); DELETE FROM t")
+    rainstorm.kill_node(leader)
+    wait_until("another master leads", lambda: api.run("FLUSH").ok)
+    api.sql("INSERT INTO t VALUES (2)")
+    changes = (row for _, rows in events(api, "SUBSCRIBE t", start) for row in rows)
+    assert [(op, n) for op, _, n in islice(changes, 3)] == [("+I", 1), ("-D", 1), ("+I", 2)]

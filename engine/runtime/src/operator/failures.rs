@@ -134,7 +134,7 @@ impl Failures {
         self.policy != OnFailure::Fail && matches!(error, Error::Compute { .. })
     }
 
-    /// Removes one copy of a row that waits. Returns `false` if there is none.
+    /// Decrements the multiplicity of a failed row. Returns `false` if the row has not failed.
     ///
     /// # Errors
     /// `Compute` if the row cannot be hashed.
