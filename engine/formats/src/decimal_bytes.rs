@@ -13,7 +13,7 @@ pub(crate) fn read(bytes: &[u8], written: i64, precision: u32, scale: i64) -> Op
 }
 
 /// Reads a number without regard to its scale.
-pub(crate) fn unscaled(bytes: &[u8]) -> Option<i128> {
+pub fn unscaled(bytes: &[u8]) -> Option<i128> {
     let (first, rest) = bytes.split_first()?;
     rest.iter().try_fold(i128::from(*first as i8), |number, byte| {
         number.checked_mul(256)?.checked_add(i128::from(*byte))
@@ -21,7 +21,7 @@ pub(crate) fn unscaled(bytes: &[u8]) -> Option<i128> {
 }
 
 /// Returns the end of a number's bytes that is needed to read it again.
-pub(crate) fn shortest(bytes: &[u8; 16]) -> &[u8] {
+pub fn shortest(bytes: &[u8; 16]) -> &[u8] {
     let number = i128::from_be_bytes(*bytes);
     let sign_bits = if number < 0 { number.leading_ones() } else { number.leading_zeros() };
     &bytes[(sign_bits as usize - 1) / 8..]

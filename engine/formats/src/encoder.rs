@@ -66,14 +66,14 @@ impl Encoder {
                 }
             }
             Format::Json => Kind::Json(Compressor::new(compression)?, JsonValues::default()),
-            Format::Parquet => parquet(schema, WriterProperties::builder())?,
+            Format::Parquet => parquet(schema, parquet_properties())?,
         }))
     }
 
     /// Starts a Parquet file for rows that are sorted by the unique columns `key`. Its pages are
     /// small, and their statistics tell which one holds a key.
     pub fn sorted_parquet(schema: &SchemaRef, key: &[usize]) -> Result<Self> {
-        let mut properties = WriterProperties::builder()
+        let mut properties = parquet_properties()
             .set_data_page_row_count_limit(SORTED_PAGE_ROWS)
             .set_statistics_enabled(EnabledStatistics::Page);
         if let [column] = key {
@@ -195,13 +195,17 @@ impl Encoder {
     }
 }
 
-fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Kind> {
-    let schema = stored_schema(schema);
-    let mut properties = properties
+/// Returns the compression and the row group size of all Parquet files.
+pub fn parquet_properties() -> WriterPropertiesBuilder {
+    WriterProperties::builder()
         .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
         .set_max_row_group_row_count(Some(GROUP_ROWS))
         .set_max_row_group_bytes(Some(GROUP_BYTES))
-        .build();
+}
+
+fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Kind> {
+    let schema = stored_schema(schema);
+    let mut properties = properties.build();
     let fields: Fields = schema.fields().iter().map(without_views).collect();
     let in_footer = Schema::new_with_metadata(fields, schema.metadata().clone());
     add_encoded_arrow_schema_to_metadata(&in_footer, &mut properties);

@@ -5,6 +5,8 @@ pub mod by_key;
 #[doc(hidden)]
 pub mod columns;
 #[doc(hidden)]
+pub mod groups;
+#[doc(hidden)]
 pub mod map_entries;
 mod row_kind;
 pub mod size;

@@ -22,8 +22,8 @@ use super::schema::derive::derive;
 use super::schema::parse::parse_written;
 
 const MAGIC: &[u8] = b"Obj\x01";
-const SCHEMA_KEY: &[u8] = b"avro.schema";
-const CODEC_KEY: &[u8] = b"avro.codec";
+pub(super) const SCHEMA_KEY: &[u8] = b"avro.schema";
+pub(super) const CODEC_KEY: &[u8] = b"avro.codec";
 
 /// The longest header.
 const HEADER_BYTES_MAX: usize = 16 << 20;
@@ -38,7 +38,7 @@ type SyncMarker = [u8; 16];
 /// The header of a file that is being read.
 #[derive(Debug)]
 pub struct Container {
-    schema: Arc<Schema>,
+    pub(super) schema: Arc<Schema>,
     codec: Codec,
     marker: SyncMarker,
 }
@@ -118,6 +118,19 @@ impl Container {
     }
 }
 
+/// Encodes the header of a file.
+pub(super) fn write_header(metadata: &[(&[u8], &str)], marker: SyncMarker) -> Vec<u8> {
+    let mut out = MAGIC.to_vec();
+    write_long(metadata.len() as i64, &mut out);
+    for (key, value) in metadata {
+        write_bytes(key, &mut out);
+        write_bytes(value.as_bytes(), &mut out);
+    }
+    write_long(0, &mut out);
+    out.extend(marker);
+    out
+}
+
 /// Writes one file: the header, and then any number of blocks.
 pub struct ContainerWriter {
     writer: RowWriter,
@@ -141,14 +154,7 @@ impl ContainerWriter {
 
     /// Returns the bytes with which the file begins.
     pub fn header(&self) -> Vec<u8> {
-        let mut out = MAGIC.to_vec();
-        write_long(2, &mut out);
-        for part in [SCHEMA_KEY, self.schema.as_bytes(), CODEC_KEY, self.codec_name.as_bytes()] {
-            write_bytes(part, &mut out);
-        }
-        write_long(0, &mut out);
-        out.extend(self.marker);
-        out
+        write_header(&[(SCHEMA_KEY, &self.schema), (CODEC_KEY, self.codec_name)], self.marker)
     }
 
     /// Returns the blocks that hold these rows.

@@ -12,6 +12,8 @@ mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod value;
 
 use rainstorm_core::option::{OptionResult, OptionSpec};
 

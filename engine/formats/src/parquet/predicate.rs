@@ -4,18 +4,56 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
+use arrow::array::{Array, AsArray, BooleanArray, BooleanBufferBuilder, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{filter_record_batch, prep_null_mask_filter};
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow::error::ArrowError;
+use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use rainstorm_core::memory::generated;
 use rainstorm_core::sync::lock;
+use rainstorm_core::wording::function_names::EQUAL_NANS;
 use rainstorm_core::{Error, Result};
 
 use super::columns::adapt_fields;
+
+/// The operators that a pushed-down predicate may use.
+const COMPARISONS: &[Operator] = &[
+    Operator::Eq,
+    Operator::NotEq,
+    Operator::Lt,
+    Operator::LtEq,
+    Operator::Gt,
+    Operator::GtEq,
+    Operator::IsDistinctFrom,
+    Operator::IsNotDistinctFrom,
+    Operator::And,
+    Operator::Or,
+];
+
+/// Returns whether an expression only compares constants and columns that are not nested.
+pub fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
+    let is_one = |expr: &Expr| is_comparison(expr, schema);
+    match expr {
+        Expr::Column(column) => {
+            let field = schema.field_with_name(&column.name);
+            field.is_ok_and(|field| !field.data_type().is_nested())
+        }
+        Expr::Literal(value, _) => !value.data_type().is_nested(),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+            COMPARISONS.contains(op) && is_one(left) && is_one(right)
+        }
+        Expr::Not(inner) | Expr::IsNull(inner) | Expr::IsNotNull(inner) => is_one(inner),
+        Expr::ScalarFunction(call) if call.name() == EQUAL_NANS => call.args.iter().all(is_one),
+        Expr::Between(between) => {
+            is_one(&between.expr) && is_one(&between.low) && is_one(&between.high)
+        }
+        Expr::InList(list) => is_one(&list.expr) && list.list.iter().all(is_one),
+        _ => false,
+    }
+}
 
 /// A pushed-down predicate.
 #[derive(Debug, Clone)]
@@ -43,7 +81,7 @@ impl Predicate {
     }
 
     /// Evaluates the predicate for each row. The batch may have additional columns.
-    fn evaluate(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
+    pub fn evaluate(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
         let columns =
             adapt_fields(rows.columns(), rows.schema_ref().fields(), self.schema.fields())?;
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;
@@ -106,6 +144,22 @@ impl RowCursor {
     /// Starts with the row ranges to scan, and the filter that applies to them, if any.
     pub(crate) fn new(rows: Vec<Range<u64>>, chooser: Option<&RecordingFilter>) -> Self {
         Self { rows: rows.into(), chosen: chooser.map(|chooser| Arc::clone(&chooser.chosen)) }
+    }
+
+    /// Returns the bits of the next `count` returned rows, given a bit for each row of the file.
+    pub(crate) fn bits_of_next(&self, count: usize, bits: &BooleanBuffer) -> BooleanBuffer {
+        let ranges = self.rows.iter().map(|rows| rows.start as usize..rows.end as usize);
+        if let Some(chosen) = &self.chosen {
+            let chosen = lock(chosen);
+            let rows = ranges.flatten().zip(chosen.iter().flatten());
+            let matches = rows.filter(|(_, is_match)| *is_match).take(count);
+            return matches.map(|(row, _)| bits.value(row)).collect();
+        }
+        let mut found = BooleanBufferBuilder::new(count);
+        for rows in ranges {
+            found.append_buffer(&bits.slice(rows.start, rows.len().min(count - found.len())));
+        }
+        found.finish()
     }
 
     /// Moves past the next `count` returned rows.

@@ -4,7 +4,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{BooleanArray, RecordBatch};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::filter_record_batch;
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use futures::StreamExt;
 use object_store::{ObjectMeta, ObjectStore};
@@ -42,6 +44,8 @@ pub struct ParquetFile {
     predicate: Option<(Predicate, Vec<usize>)>,
     /// The rows that may match the predicate, in order.
     candidates: Vec<Range<u64>>,
+    /// For each row of the file, whether it is returned.
+    kept: Option<BooleanBuffer>,
     /// The warnings about the file, if its table's columns were inferred.
     inferred: Option<InputNotes>,
 }
@@ -69,12 +73,38 @@ impl ParquetFile {
         schema: &SchemaRef,
         predicate: Option<Predicate>,
     ) -> Result<Self> {
-        let mut file = ParquetBytes::new(store, meta);
-        let pages =
-            if predicate.is_some() { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
-        let options = ArrowReaderOptions::new().with_page_index_policy(pages);
-        let metadata = ArrowReaderMetadata::load_async(&mut file, options);
-        let metadata = metadata.await.map_err(|error| opened(name, error))?;
+        let file = ParquetBytes::new(store, meta);
+        let file = Self::open_footer(file, name, ArrowReaderOptions::new(), predicate.is_some());
+        file.await?.select(schema, predicate).await
+    }
+
+    /// Opens a file whose columns are [selected](Self::select) once its footer is known. A file that
+    /// `is_filtered` gets its page index too.
+    pub async fn open_footer(
+        mut file: ParquetBytes,
+        name: &str,
+        options: ArrowReaderOptions,
+        is_filtered: bool,
+    ) -> Result<Self> {
+        let pages = if is_filtered { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
+        let metadata =
+            ArrowReaderMetadata::load_async(&mut file, options.with_page_index_policy(pages));
+        Ok(Self {
+            metadata: metadata.await.map_err(|error| opened(name, error))?,
+            name: name.to_owned(),
+            schema: Arc::new(Schema::empty()),
+            file,
+            leaves: Vec::new(),
+            predicate: None,
+            candidates: Vec::new(),
+            kept: None,
+            inferred: None,
+        })
+    }
+
+    /// Chooses the columns and the rows to read.
+    pub async fn select(self, schema: &SchemaRef, predicate: Option<Predicate>) -> Result<Self> {
+        let Self { name, file, metadata, .. } = &self;
         let leaves = |wanted: &SchemaRef| {
             wanted_leaves(metadata.schema().fields(), wanted.fields())
                 .map_err(|reason| Error::Invalid(format!("'{name}': {reason}")))
@@ -82,15 +112,31 @@ impl ParquetFile {
         let all_rows = 0..metadata.metadata().file_metadata().num_rows() as u64;
         let (predicate, candidates) = match predicate {
             Some(predicate) => {
-                let rows = candidates(&file, &metadata, &predicate).await;
+                let rows = candidates(file, metadata, &predicate).await;
                 let leaves = leaves(&predicate.schema)?;
                 (Some((predicate, leaves)), rows.map_err(|error| opened(name, error))?)
             }
             None => (None, vec![all_rows]),
         };
         let leaves = leaves(schema)?;
-        let (name, schema) = (name.to_owned(), Arc::clone(schema));
-        Ok(Self { name, schema, file, metadata, leaves, predicate, candidates, inferred: None })
+        Ok(Self { schema: Arc::clone(schema), leaves, predicate, candidates, ..self })
+    }
+
+    /// Omits the rows whose bits are not set. There must be a bit for each row of the file.
+    pub fn keep_only(&mut self, kept: BooleanBuffer) {
+        let mut stretches: Vec<Range<u64>> = Vec::new();
+        for start in (0..kept.len()).step_by(TARGET_BATCH_ROWS) {
+            let block = kept.slice(start, TARGET_BATCH_ROWS.min(kept.len() - start));
+            let rows = start as u64..(start + block.len()) as u64;
+            match stretches.last_mut() {
+                _ if !block.has_true() => {}
+                Some(last) if last.end == rows.start => last.end = rows.end,
+                _ => stretches.push(rows),
+            }
+        }
+        self.candidates =
+            stretches.iter().flat_map(|rows| within(&self.candidates, rows)).collect();
+        self.kept = Some(kept);
     }
 
     /// Opens a file to read all the columns that it stores.
@@ -261,7 +307,7 @@ impl ParquetRows {
             self.places.end();
             return Ok(None);
         };
-        let ParquetFile { name, schema, inferred, .. } = self.file.as_ref();
+        let ParquetFile { name, schema, inferred, kept, .. } = self.file.as_ref();
         let rows = rows.map_err(|error| opened(name, error))?;
         if let Some(field) = inferred.as_ref().and_then(|_| cut_off_time(&rows, schema.fields())) {
             return Err(Error::Invalid(format!(
@@ -270,7 +316,13 @@ impl ParquetRows {
                 field.name()
             )));
         }
+        let kept = kept.as_ref().map(|kept| self.places.bits_of_next(rows.num_rows(), kept));
         self.places.advance(rows.num_rows());
+        let rows = match kept.filter(BooleanBuffer::has_false) {
+            Some(kept) => filter_record_batch(&rows, &BooleanArray::new(kept, None))
+                .map_err(|error| opened(name, error.into()))?,
+            None => rows,
+        };
         let columns = adapt_fields(rows.columns(), rows.schema_ref().fields(), schema.fields());
         columns
             .and_then(|columns| record_batch(Arc::clone(schema), columns, rows.num_rows()))

@@ -6,9 +6,9 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::{FieldRef, SchemaRef};
 use arrow::error::ArrowError;
-use arrow::row::{Row, RowConverter, SortField};
+use arrow::row::{RowConverter, SortField};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use hashbrown::HashMap;
+use rainstorm_core::batch::groups::group_rows;
 use rainstorm_core::time::text::column_as_text;
 use rainstorm_core::time::without_instants;
 use rainstorm_core::{Error, Result};
@@ -62,7 +62,7 @@ impl Partitioner {
     fn try_split(&mut self, rows: &RecordBatch) -> Result<Vec<(String, RecordBatch)>, ArrowError> {
         let keys = self.columns.iter().map(|index| Arc::clone(rows.column(*index)));
         let keys = keys.collect::<Vec<_>>();
-        let groups = self.group(&keys)?;
+        let groups = group_rows(&self.converter.convert_columns(&keys)?);
         let texts = keys.iter().map(partition_texts).collect::<Result<Vec<_>, _>>()?;
         let kept = rows.project(&self.kept)?;
         let mut split = Vec::with_capacity(groups.len());
@@ -76,27 +76,6 @@ impl Partitioner {
             split.push((folder, rows));
         }
         Ok(split)
-    }
-
-    /// Groups the rows by key.
-    fn group(&self, keys: &[ArrayRef]) -> Result<Vec<Vec<u32>>, ArrowError> {
-        let keys = self.converter.convert_columns(keys)?;
-        let mut groups: Vec<Vec<u32>> = Vec::new();
-        let mut group_of: HashMap<Row<'_>, usize> = HashMap::new();
-        let mut last: Option<(Row<'_>, usize)> = None;
-        for (index, key) in (0_u32..).zip(keys.iter()) {
-            // Rows of one partition are usually adjacent.
-            let group = match last {
-                Some((last, group)) if last == key => group,
-                _ => *group_of.entry(key).or_insert(groups.len()),
-            };
-            if group == groups.len() {
-                groups.push(Vec::new());
-            }
-            groups[group].push(index);
-            last = Some((key, group));
-        }
-        Ok(groups)
     }
 
     fn folder(&self, texts: &[ArrayRef], row: usize) -> Result<String, ArrowError> {

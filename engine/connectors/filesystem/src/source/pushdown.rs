@@ -5,32 +5,17 @@ use std::sync::Arc;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conjunction};
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
-use rainstorm_core::wording::function_names::EQUAL_NANS;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::{Format, Predicate};
+use rainstorm_formats::{Format, Predicate, is_comparison};
 
 use crate::options::Options;
-
-/// The operators that a pushed-down predicate may use.
-const COMPARISONS: &[Operator] = &[
-    Operator::Eq,
-    Operator::NotEq,
-    Operator::Lt,
-    Operator::LtEq,
-    Operator::Gt,
-    Operator::GtEq,
-    Operator::IsDistinctFrom,
-    Operator::IsNotDistinctFrom,
-    Operator::And,
-    Operator::Or,
-];
 
 /// Returns whether a filter can be pushed down: it only compares columns and constants, and the
 /// table is bounded and in Parquet. An unbounded table needs all its rows to advance the watermark.
@@ -44,27 +29,6 @@ pub fn enforces(table: &TableOptions, filter: &Expr) -> bool {
         .is_ok_and(|it| it.monitor.is_none() && (is_parquet(&it) || reads_rows()))
         && !filter.column_refs().is_empty()
         && is_comparison(filter, &table.table_schema)
-}
-
-fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
-    let is_one = |expr: &Expr| is_comparison(expr, schema);
-    match expr {
-        Expr::Column(column) => {
-            let field = schema.field_with_name(&column.name);
-            field.is_ok_and(|field| !field.data_type().is_nested())
-        }
-        Expr::Literal(value, _) => !value.data_type().is_nested(),
-        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
-            COMPARISONS.contains(op) && is_one(left) && is_one(right)
-        }
-        Expr::Not(inner) | Expr::IsNull(inner) | Expr::IsNotNull(inner) => is_one(inner),
-        Expr::ScalarFunction(call) if call.name() == EQUAL_NANS => call.args.iter().all(is_one),
-        Expr::Between(between) => {
-            is_one(&between.expr) && is_one(&between.low) && is_one(&between.high)
-        }
-        Expr::InList(list) => is_one(&list.expr) && list.list.iter().all(is_one),
-        _ => false,
-    }
 }
 
 /// The predicates that were pushed down to a source.
