@@ -129,6 +129,10 @@ impl Sink for TimelineSink {
         self.files.start(job, generation, snapshot, is_exact).await
     }
 
+    fn committer(&self) -> Option<&dyn outbox::TableCommitter> {
+        self.files.committer()
+    }
+
     fn outbox(&self) -> Option<&outbox::Outbox> {
         self.files.outbox()
     }

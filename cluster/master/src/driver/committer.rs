@@ -116,7 +116,9 @@ impl Committer {
             let staged = committables.get(&spec.id);
             if id.last || staged.is_some() {
                 let sink = self.get(spec)?;
-                self.commit(&sink, id, staged.map_or(&[], Vec::as_slice)).await?;
+                if sink.committer().is_none() {
+                    self.commit(&sink, id, staged.map_or(&[], Vec::as_slice)).await?;
+                }
             }
         }
         Ok(())

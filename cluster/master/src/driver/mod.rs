@@ -422,6 +422,9 @@ impl Driver {
             (None, lost) => (JobState::Failed, lost),
         };
         self.outboxes.release().await;
+        if self.has_enumerators && !self.run.is_named {
+            self.runner.forget_positions(&self.job, &self.run.graph).await;
+        }
         let suspends = self.outboxes.is_stuck() || self.cannot_resume(failure.as_ref());
         let state = if state == JobState::Failed && suspends { JobState::Suspended } else { state };
         let failure = failure.map(|failure| self.job.explain(failure, &self.addresses));

@@ -24,7 +24,7 @@ impl JobRunner {
         let position = |stage: &Stage| {
             let spec = stage.source.as_ref().filter(|it| it.query.is_none())?;
             // This runs at every checkpoint, and other sources may have thousands of splits.
-            named(&spec.connector)?.log_directory()?;
+            named(&spec.connector).filter(|connector| connector.records_positions())?;
             let enumerator = source_of(spec, &self.connectors, &memory).ok()?.enumerator()?;
             let unfinished = splits_of(stage)?.iter().filter(|state| !state.finished);
             let splits: Vec<Split> = unfinished.map(|state| state.split.clone()).collect();
@@ -35,6 +35,14 @@ impl JobRunner {
             offsets.entry(log).and_modify(|it: &mut u64| *it = offset.min(*it)).or_insert(offset);
         }
         JobPositions { script: job.script.clone(), job: job.id.to_string(), is_named, offsets }
+    }
+
+    /// Removes the positions of a job that has ended and cannot be restored.
+    pub(super) async fn forget_positions(&self, job: &Job, graph: &JobGraph) {
+        let none = self.positions((job, false), graph, |_| None);
+        if let Err(error) = self.record_positions(&none).await {
+            tracing::warn!(job_id = %job.id, %error, "cannot remove the job's positions");
+        }
     }
 
     /// Replaces the stored positions of a job.

@@ -161,9 +161,9 @@ impl Preparation {
         self.check_sources(&manifest).await
     }
 
-    /// Checks that the job may write to its sinks that have an outbox.
+    /// Checks that the job may write to its sinks that have an outbox or a committer.
     async fn check_outboxes(&self) -> Result<()> {
-        let Some(table) = self.outboxes.any_table() else { return Ok(()) };
+        let Some(table) = self.outboxes.any_published_table() else { return Ok(()) };
         if self.graph.settings.checkpoint_interval.is_none() && !self.is_bounded()? {
             return Err(Error::Invalid(format!(
                 "table '{table}' would never get a row: exactly-once delivery publishes at \

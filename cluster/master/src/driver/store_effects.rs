@@ -183,6 +183,9 @@ impl Driver {
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
         let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
         let compactors = self.maintenance.compactors();
+        let generation = held.as_ref().map_or(id.generation.0, |held| held.head.generation);
+        // An idle view takes no later checkpoint, and its freshness spaces its commits.
+        let is_due = savepoint.is_some() || self.view.is_some() || !self.run.config.durable;
         self.store_effect.spawn(async move {
             compactors.before_commit(&committables, savepoint.is_some()).await?;
             tables.publish(&graph, &id, &committables).await?;
@@ -191,6 +194,7 @@ impl Driver {
                 outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
                 super::refused::write_letters(&graph, &tables, outboxes.context(), &id).await?;
             }
+            let commits = outboxes.commit_tables(generation, &id, &committables, is_due).await?;
             job.checkpoint_published(id.epoch);
             for warning in tables.take_warnings(&graph).await? {
                 job.warn_of_commit(warning);
@@ -199,6 +203,7 @@ impl Driver {
             if let Some(savepoint) = savepoint {
                 job.saved(savepoint);
             }
+            outboxes.maintain_tables(commits).await;
             Ok((None, Message::SinksCommitted))
         });
     }

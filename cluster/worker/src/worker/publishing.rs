@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::outbox::{Checkpoint, Publication, Publisher};
-use rainstorm_engine::connector::{self, Committable};
+use rainstorm_engine::connector::outbox::{Checkpoint, Publication, Publisher, TableCommit};
+use rainstorm_engine::connector::{self, Committable, SinkRef};
 use rainstorm_engine::{Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::decode_sink;
@@ -19,6 +19,14 @@ use crate::attempt::{Shared, deploy};
 
 /// A publisher that has not been used for this long closes its connections.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
+/// A committer is kept for longer, because it would have to read the keys of its table again.
+const COMMITTER_TIMEOUT: Duration = Duration::from_mins(20);
+
+/// What a worker keeps between the requests for one sink or writer.
+enum Session {
+    Outbox(Box<Publisher>),
+    Committer(SinkRef),
+}
 
 /// The run, the generation, the sink and the writer.
 type Key = (String, u64, u64, u32);
@@ -27,8 +35,8 @@ type Key = (String, u64, u64, u32);
 #[derive(Clone)]
 pub struct Publishing {
     shared: Arc<Shared>,
-    /// The publishers that are not in use, each with the time at which it is dropped.
-    idle: Arc<Mutex<HashMap<Key, (Publisher, Instant)>>>,
+    /// The sessions that are not in use, each with the time at which it is dropped.
+    idle: Arc<Mutex<HashMap<Key, (Session, Instant)>>>,
 }
 
 #[async_trait]
@@ -43,14 +51,11 @@ impl outbox_server::Outbox for Publishing {
                 Ok(panic) => Status::internal(Error::of_panic("a publisher", &*panic).to_string()),
                 Err(_) => Status::unavailable("the worker is shutting down"),
             })?;
-        Ok(Response::new(match result {
-            Ok(is_complete) => PublishReply { is_complete, ..PublishReply::default() },
-            Err(error) => PublishReply {
-                is_complete: false,
-                is_transient: matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable),
-                error: Failure::from(error).text(),
-            },
-        }))
+        Ok(Response::new(result.unwrap_or_else(|error| PublishReply {
+            is_transient: matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable),
+            error: Failure::from(error).text(),
+            ..PublishReply::default()
+        })))
     }
 }
 
@@ -59,45 +64,66 @@ impl Publishing {
         Self { shared: Arc::clone(shared), idle: Arc::default() }
     }
 
-    async fn advance(self, request: PublishRequest) -> Result<bool> {
+    async fn advance(self, request: PublishRequest) -> Result<PublishReply> {
         let sink = request.sink.as_ref().map_or(0, |sink| sink.id);
         let key = (request.run.clone(), request.generation, sink, request.writer);
         let kept = lock(&self.idle).remove(&key);
-        let mut publisher = match kept {
-            Some((publisher, _)) => publisher,
+        let session = match kept {
+            Some((session, _)) => session,
             None => self.create(&request)?,
         };
-        let publication = Publication {
-            run: JobId::new(&request.run),
-            generation: Generation(request.generation),
-            checkpoint: Checkpoint {
-                generation: Generation(request.checkpoint_generation),
-                epoch: Epoch(request.epoch),
-            },
-            writer: request.writer as usize,
-            committables: request.committables.into_iter().map(Committable).collect(),
+        let run = JobId::new(&request.run);
+        let checkpoint = Checkpoint {
+            generation: Generation(request.checkpoint_generation),
+            epoch: Epoch(request.epoch),
         };
-        let is_complete = publisher.advance(&publication).await?;
-        if !(is_complete && request.is_last) {
-            self.keep(key, publisher);
+        let committables = request.committables.into_iter().map(Committable).collect();
+        let PublishRequest { is_due, is_last, .. } = request;
+        match session {
+            Session::Outbox(mut publisher) => {
+                let (generation, writer) =
+                    (Generation(request.generation), request.writer as usize);
+                let publication = Publication { run, generation, checkpoint, writer, committables };
+                let is_complete = publisher.advance(&publication).await?;
+                if !(is_complete && is_last) {
+                    self.keep(key, Session::Outbox(publisher), IDLE_TIMEOUT);
+                }
+                Ok(PublishReply { is_complete, ..PublishReply::default() })
+            }
+            Session::Committer(sink) => {
+                let committer =
+                    sink.committer().ok_or_else(|| invalid("the sink has no outbox"))?;
+                let result = if request.maintains {
+                    committer.run_maintenance(&run).await.map(|()| true)
+                } else {
+                    let commit = TableCommit { run, checkpoint, committables, is_due, is_last };
+                    committer.publish(&commit).await
+                };
+                if !is_last {
+                    self.keep(key, Session::Committer(Arc::clone(&sink)), COMMITTER_TIMEOUT);
+                }
+                let is_complete = result?;
+                let warnings = sink.take_warnings().await;
+                Ok(PublishReply { is_complete, warnings, ..PublishReply::default() })
+            }
         }
-        Ok(is_complete)
     }
 
-    fn create(&self, request: &PublishRequest) -> Result<Publisher> {
-        let invalid = |reason: &str| Error::Invalid(format!("publication: {reason}"));
+    fn create(&self, request: &PublishRequest) -> Result<Session> {
         let spec = decode_sink(request.sink.as_ref().ok_or_else(|| invalid("no sink"))?)?;
         let directory = deploy::state_directory(&request.state_directory)?;
         let sink = connector::sink(&spec, &self.shared.config.connectors_of(directory))?;
-        let outbox = sink.outbox().ok_or_else(|| invalid("the sink has no outbox"))?;
-        Ok(Publisher::new(outbox.clone()))
+        Ok(match sink.outbox() {
+            Some(outbox) => Session::Outbox(Box::new(Publisher::new(outbox.clone()))),
+            None => Session::Committer(sink),
+        })
     }
 
-    /// Keeps a publisher, with its session, for the next request.
-    fn keep(&self, key: Key, publisher: Publisher) {
+    /// Keeps a session for the next request.
+    fn keep(&self, key: Key, session: Session, timeout: Duration) {
         let clock = Arc::clone(&self.shared.config.connectors.clock);
-        let expiry = clock.instant() + IDLE_TIMEOUT;
-        lock(&self.idle).insert(key, (publisher, expiry));
+        let expiry = clock.instant() + timeout;
+        lock(&self.idle).insert(key, (session, expiry));
         let idle = Arc::downgrade(&self.idle);
         tokio::spawn(async move {
             clock.sleep_until(expiry).await;
@@ -107,4 +133,8 @@ impl Publishing {
             }
         });
     }
+}
+
+fn invalid(reason: &str) -> Error {
+    Error::Invalid(format!("publication: {reason}"))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::ArrayRef;
 use arrow::util::display::array_value_to_string;
@@ -10,6 +11,7 @@ use datafusion::logical_expr::Expr;
 use futures::future::BoxFuture;
 
 use super::files::ExportSpec;
+use super::inference::TableCatalog;
 use super::lookup::LookupSource;
 use super::upstream::Upstream;
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
@@ -184,6 +186,25 @@ pub trait Connector: Debug + Send + Sync {
         Err(OptionError::new(OptionSubject::Connector, message))
     }
 
+    /// Returns the catalog of its tables, if CREATE CATALOG accepts the connector as a type.
+    #[doc(hidden)]
+    fn catalog(&self) -> Option<&dyn TableCatalog> {
+        None
+    }
+
+    /// Returns the key of an option that is a path only together with these other options.
+    #[doc(hidden)]
+    fn directory_option(&self, _options: &Values) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns how often a table is committed, if that is too costly for every second. It is the
+    /// default freshness of a sink.
+    #[doc(hidden)]
+    fn commit_interval(&self, _options: &Values) -> Option<Duration> {
+        None
+    }
+
     /// Releases what a source held, given the options of its [`Lease`](super::Lease). It succeeds if
     /// that is gone already.
     fn release(
@@ -209,6 +230,12 @@ pub trait Connector: Debug + Send + Sync {
     /// a log of the table's rows there. Such a table must be in the shared catalog.
     fn log_directory(&self) -> Option<&'static str> {
         None
+    }
+
+    /// Returns whether the positions of its readers are recorded, so that their data is retained.
+    #[doc(hidden)]
+    fn records_positions(&self) -> bool {
+        self.log_directory().is_some()
     }
 
     /// Returns whether an option says *which* data the table has, as a topic does. A stopped job
@@ -237,7 +264,8 @@ pub trait Connector: Debug + Send + Sync {
     #[doc(hidden)]
     fn is_for_connection(&self, key: &str) -> bool {
         const NAMES: [&str; 5] = ["hostname", "port", "url", "username", "password"];
-        const PREFIXES: [&str; 5] = ["ssl", "connect", "debezium.database.", "properties.", "s3."];
+        const PREFIXES: [&str; 7] =
+            ["ssl", "connect", "debezium.database.", "properties.", "s3.", "azure.", "gcs."];
         const OF_REGISTRY: [&str; 4] = [".url", ".basic-auth.", ".bearer-auth.", ".ssl."];
         // These properties of Kafka choose the rows.
         const READING: [&str; 3] = ["isolation.level", "auto.offset.reset", "group.id"];

@@ -155,6 +155,13 @@ pub trait SourceReader: Send {
         true
     }
 
+    /// Returns whether the reader is within a set of rows that have no order, such as the files of a
+    /// snapshot. The watermark waits for the end of the set.
+    #[doc(hidden)]
+    fn holds_watermark(&self) -> bool {
+        false
+    }
+
     /// Announces the barrier of a tick to a [ticked](SplitEnumerator::is_ticked) reader that has a
     /// split. The reader returns the changes up to the tick, and cannot
     /// [checkpoint](Self::can_checkpoint) until it has. The next tick comes after that barrier.

@@ -320,6 +320,13 @@ pub trait Sink: Debug + Send + Sync {
         None
     }
 
+    /// Returns the sink's committer, if its commits run on a worker. The cluster then calls that
+    /// instead of [`commit`](Self::commit).
+    #[doc(hidden)]
+    fn committer(&self) -> Option<&dyn outbox::TableCommitter> {
+        None
+    }
+
     /// Checks that the external system can be reached, before a job's first attempt. A sink with an
     /// outbox is not asked.
     ///

@@ -1,9 +1,11 @@
 //! The master's part of the outbox protocol: it owns the sinks for the job, and has workers publish
 //! one checkpoint completely before the next.
 
+mod committers;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
@@ -48,7 +50,7 @@ impl JobRunner {
     }
 }
 
-/// The sinks of a job that have an outbox.
+/// The sinks of a job that have an outbox or a committer.
 pub(super) struct Outboxes {
     job: Arc<Job>,
     workers: Workers,
@@ -68,6 +70,8 @@ pub(super) struct Outboxes {
     shift: AtomicUsize,
     /// Whether a publication has failed permanently.
     is_stuck: AtomicBool,
+    /// The last request to each committer that may not have committed its output yet.
+    postponed: Mutex<BTreeMap<OperatorId, PublishRequest>>,
 }
 
 impl Outboxes {
@@ -101,6 +105,7 @@ impl Outboxes {
             loss: Arc::default(),
             shift: AtomicUsize::new(0),
             is_stuck: AtomicBool::new(false),
+            postponed: Mutex::default(),
         }
     }
 
@@ -132,6 +137,9 @@ impl Outboxes {
         run: Option<&JobId>,
         restored: Option<CheckpointRef>,
     ) -> Result<()> {
+        if let Some((run, restored)) = run.zip(restored) {
+            self.check_committers(run, restored).await?;
+        }
         let checks = self.sinks.iter().map(|(spec, outbox)| {
             self.patiently(spec, move || Ownership(outbox).check(run, restored.map(checkpoint_of)))
         });
@@ -174,6 +182,7 @@ impl Outboxes {
     pub(super) async fn release(&self) {
         let is_unreachable = self.job.waits_for_sink().is_some();
         self.job.wait_for_sink(None);
+        self.commit_postponed().await;
         let Some((run, heartbeats)) = self.owner.get() else { return };
         heartbeats.abort();
         if self.sinks.is_empty() || is_unreachable {
@@ -280,6 +289,7 @@ impl Outboxes {
             transient(format!("cannot publish on worker {worker}: {}", status.message()))
         })?;
         let reply = reply.into_inner();
+        reply.warnings.into_iter().for_each(|warning| self.job.warn_of_commit(warning));
         if reply.error.is_empty() {
             return Ok(reply.is_complete);
         }

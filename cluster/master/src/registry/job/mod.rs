@@ -290,8 +290,13 @@ impl Job {
 
     /// Logs a warning of a commit and keeps it for the client.
     pub(crate) fn warn_of_commit(&self, warning: String) {
+        const COMMIT_WARNINGS_MAX: usize = 100;
         tracing::info!(target: EVENTS, job_id = %self.id, warning, "commit has a warning");
-        self.status().commit_warnings.push(warning);
+        // Nobody takes the warnings of a job without a client.
+        let warnings = &mut self.status().commit_warnings;
+        if warnings.len() < COMMIT_WARNINGS_MAX && !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
     }
 
     /// Returns the warnings of commits since the last call.

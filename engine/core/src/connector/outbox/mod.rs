@@ -15,6 +15,7 @@
 //! [`Sink::outbox`](super::Sink::outbox). docs/internals/outbox.md has the protocol.
 
 mod chunk;
+mod committer;
 mod definition;
 mod ledger;
 mod ownership;
@@ -27,6 +28,8 @@ mod target;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use self::committer::{TableCommit, TableCommitter};
 pub use self::definition::{ACCEPT_DUPLICATES, Outbox, STAGED_SIZE_MAX};
 pub use self::ledger::Checkpoint;
 pub use self::ownership::{HEARTBEAT_INTERVAL, Ownership};

@@ -312,7 +312,8 @@ impl EnumeratedDriver {
     /// splits are idle it is the highest, so the order in which they became idle does not matter.
     fn rising_split(&self) -> Option<&SplitState> {
         // The backlog of a split that appeared while the job was stopped must not be late.
-        if self.watermark.is_none() || self.discovery.is_first_pending() {
+        let is_held = self.discovery.is_first_pending() || self.reader.reader.holds_watermark();
+        if self.watermark.is_none() || is_held {
             return None;
         }
         let split = self.schedule.lowest().or_else(|| self.schedule.highest());
