@@ -81,6 +81,42 @@ pub(super) const TRANSACTION_SIZE: &str = "transaction.size-limit";
 /// All settings, in the order in which SHOW SETTINGS lists them.
 pub(super) const KEYS: &[Key] = &[
     Key {
+        name: "azure.account-key",
+        default: "",
+        kind: Kind::Reference,
+        description: "account key for checkpoints on Azure; unset: AZURE_STORAGE_KEY",
+    },
+    Key {
+        name: "azure.account-name",
+        default: "",
+        kind: Kind::String,
+        description: "storage account for checkpoints on Azure; unset: AZURE_STORAGE_ACCOUNT",
+    },
+    Key {
+        name: "azure.anonymous",
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether checkpoints on Azure are reached without credentials",
+    },
+    Key {
+        name: "azure.endpoint",
+        default: "",
+        kind: Kind::String,
+        description: "URL of the blob service for checkpoints; unset: AZURE_STORAGE_ENDPOINT",
+    },
+    Key {
+        name: "azure.instance-credentials",
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether checkpoints on Azure use the identity of each node",
+    },
+    Key {
+        name: "azure.sas-token",
+        default: "",
+        kind: Kind::Reference,
+        description: "SAS token for checkpoints on Azure; unset: AZURE_STORAGE_SAS_TOKEN",
+    },
+    Key {
         name: BUFFER_TIMEOUT,
         default: "5 ms",
         kind: Kind::Duration,
@@ -90,7 +126,7 @@ pub(super) const KEYS: &[Key] = &[
         name: CHECKPOINT_DIRECTORY,
         default: "",
         kind: Kind::String,
-        description: "s3:// directory for checkpoints and savepoints; otherwise they are kept in SDFS",
+        description: "s3://, az:// or gs:// directory for checkpoints and savepoints; unset: SDFS",
     },
     Key {
         name: CHECKPOINT_INTERVAL,
@@ -103,6 +139,36 @@ pub(super) const KEYS: &[Key] = &[
         default: "automatic",
         kind: Kind::OneOf(&["streaming", "batch", "automatic"]),
         description: "engine that runs a query: streaming, batch, or an automatic choice",
+    },
+    Key {
+        name: "gcs.anonymous",
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether checkpoints on gs:// are reached without credentials",
+    },
+    Key {
+        name: "gcs.endpoint",
+        default: "",
+        kind: Kind::String,
+        description: "URL of the service for checkpoints on gs://; unset: STORAGE_EMULATOR_HOST",
+    },
+    Key {
+        name: "gcs.instance-credentials",
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether checkpoints on gs:// use the service account of each node",
+    },
+    Key {
+        name: "gcs.service-account-key",
+        default: "",
+        kind: Kind::Reference,
+        description: "JSON key for checkpoints on gs://; unset: GOOGLE_APPLICATION_CREDENTIALS",
+    },
+    Key {
+        name: "gcs.token",
+        default: "",
+        kind: Kind::Reference,
+        description: "bearer token for checkpoints on gs://; unset: GOOGLE_OAUTH_ACCESS_TOKEN",
     },
     Key {
         name: SCHEDULER,

@@ -1,6 +1,6 @@
 //! Conversion of an option that is a path to an absolute URL.
 
-use rainstorm_core::storage::s3;
+use rainstorm_core::storage::s3::Service;
 
 /// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
 /// other path is a local file, relative to `base`.
@@ -12,7 +12,7 @@ pub(crate) fn absolute_url(path: &str, base: &str) -> String {
     let path = match scheme(path) {
         Some((_, rest)) if rest.starts_with("//") => return path.to_owned(),
         Some(("file", rest)) => rest,
-        Some((scheme, rest)) if s3::SCHEMES.contains(&scheme) => {
+        Some((scheme, rest)) if Service::of_scheme(scheme).is_some() => {
             return format!("{scheme}://{}", rest.trim_start_matches('/'));
         }
         Some((scheme, rest)) => return format!("{scheme}:///{}", rest.trim_start_matches('/')),
@@ -47,7 +47,7 @@ pub(crate) fn is_relative(path: &str) -> bool {
 }
 
 /// The supported URL schemes.
-const SCHEMES: [&str; 3] = ["file", "s3", "sdfs"];
+const SCHEMES: [&str; 7] = ["abfss", "az", "file", "gs", "s3", "sdfs", "wasbs"];
 
 /// Splits a path into its scheme and the rest. A file name may contain a colon too.
 fn scheme(path: &str) -> Option<(&str, &str)> {
@@ -60,15 +60,10 @@ fn scheme(path: &str) -> Option<(&str, &str)> {
 
 /// Returns an error message if the scheme of a URL is not supported, or if it lacks its bucket.
 pub(super) fn wrong_scheme(url: &str) -> Option<String> {
-    if let Some(path) = s3::path_of(url) {
-        let bucket = path.split('/').next().unwrap_or_default();
-        let is_plain = |part: char| part.is_ascii_alphanumeric() || "-_.".contains(part);
-        // The URL is not quoted, because Hadoop allows keys before the bucket.
-        let message = "an S3 path has the form s3://bucket/key, and a bucket's name has only \
-                       letters, digits, '-', '_' and '.'";
-        return (bucket.is_empty() || !bucket.chars().all(is_plain)).then(|| message.to_owned());
+    let (scheme, path) = url.split_once("://")?;
+    if let Some(service) = Service::of_scheme(scheme) {
+        return service.check_bucket(path.trim_matches('/').split('/').next()?).err();
     }
-    let (scheme, _) = url.split_once("://")?;
     let known = SCHEMES.join(", ");
     let wrong = !SCHEMES.contains(&scheme);
     wrong.then(|| {
@@ -81,15 +76,16 @@ mod tests {
     use super::{absolute_url, is_relative, wrong_scheme};
 
     #[test]
-    fn files_are_local_in_the_cluster_or_on_s3() {
+    fn files_are_local_in_the_cluster_or_in_a_cloud() {
         assert_eq!(wrong_scheme("file:///x"), None);
         assert_eq!(wrong_scheme("sdfs:///x"), None);
         assert_eq!(wrong_scheme("s3a://x/*.csv"), None);
         assert!(wrong_scheme("s3://").is_some() && wrong_scheme("s3://id:key@x/y").is_some());
-        let wrong = wrong_scheme("gs://x").expect("is wrong");
+        let wrong = wrong_scheme("hdfs://x").expect("is wrong");
         assert_eq!(
             wrong,
-            "path 'gs://x': unsupported scheme 'gs'; the supported schemes are file, s3, sdfs"
+            "path 'hdfs://x': unsupported scheme 'hdfs'; the supported schemes are abfss, az, file, \
+             gs, s3, sdfs, wasbs"
         );
     }
 

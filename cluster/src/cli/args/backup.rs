@@ -18,7 +18,7 @@ Examples:
 A backup has all files of SDFS as they were at one moment: tables, views, checkpoints, the catalog,
 users and secrets. It copies only what DIRECTORY does not have yet. The command names the data that
 is outside SDFS, and so not in the backup. Without --master, it backs up the cluster of --data,
-whether that runs or not. For S3, the AWS_* environment variables give the endpoint and the keys.";
+whether that runs or not. For a URL, the variables AWS_*, AZURE_STORAGE_* or GOOGLE_* give the keys.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = BACKUP_HELP)]
@@ -26,7 +26,7 @@ whether that runs or not. For S3, the AWS_* environment variables give the endpo
 pub(crate) struct Backup {
     #[command(subcommand)]
     pub(crate) command: Option<BackupCommand>,
-    /// Local directory or s3://BUCKET/PATH to add the backup to
+    /// Local directory or URL (s3://, az://, gs://) to add the backup to
     #[arg(value_name = "DIRECTORY", required = true)]
     pub(crate) directory: Option<String>,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub(crate) struct Backup {
 /// A directory that has backups.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Backups {
-    /// Local directory or s3://BUCKET/PATH with the backups
+    /// Local directory or URL (s3://, az://, gs://) with the backups
     #[arg(value_name = "DIRECTORY")]
     pub(crate) directory: String,
 }

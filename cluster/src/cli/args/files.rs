@@ -20,7 +20,7 @@ Examples:
 
 Paths are the same as in sdfs:// URLs. Without --master, the command connects to the process that
 holds the data directory, or opens the directory itself if no process does. put, get and ls also
-take s3:// URLs, with the endpoint and keys in the AWS_* environment variables.";
+take s3://, az:// and gs:// URLs, with the keys in the variables AWS_*, AZURE_STORAGE_* or GOOGLE_*.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = FS_EXAMPLES)]

@@ -16,7 +16,7 @@ use rainstorm_core::format::message::MessageFormat;
 use rainstorm_core::format::message_format;
 use rainstorm_core::graph::{ScanRequest, SinkSpec, SourceSpec, TargetRead};
 use rainstorm_core::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
-use rainstorm_core::storage::s3;
+use rainstorm_core::storage::{CLOUD_OPTIONS, s3};
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
@@ -42,7 +42,7 @@ impl Connector for Filesystem {
 
     fn options(&self) -> &'static [OptionSpec] {
         static ALL: LazyLock<Vec<OptionSpec>> =
-            LazyLock::new(|| [SPECS, TEXT_OPTIONS, &[LOOKUP_TTL], s3::OPTIONS].concat());
+            LazyLock::new(|| [SPECS, TEXT_OPTIONS, &[LOOKUP_TTL], CLOUD_OPTIONS].concat());
         &ALL
     }
 
@@ -53,7 +53,8 @@ impl Connector for Filesystem {
     fn affects_rows(&self, key: &str, _options: &Values) -> bool {
         !["csv.write-header", "auto-compaction", "retention", "added-columns"].contains(&key)
             && key != ALLOW_EMPTY.key
-            && !["compaction.", "inference.", "lookup.", "s3."]
+            && s3::Service::of_option(key).is_none()
+            && !["compaction.", "inference.", "lookup."]
                 .iter()
                 .any(|prefix| key.starts_with(prefix))
     }

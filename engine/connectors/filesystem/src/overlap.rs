@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_core::storage::s3;
+use rainstorm_core::storage::s3::Service;
 
 use super::pattern::Pattern;
 use super::table_root;
@@ -13,12 +13,17 @@ use super::table_root;
 pub fn overlap(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
     let (Some(one), Some(other)) = (one.get("path"), other.get("path")) else { return false };
     let (one, other) = (Files::at(one), Files::at(other));
-    one.scheme == other.scheme && (one.may_hold(&other) || other.may_hold(&one))
+    let accounts = one.account.as_ref().zip(other.account.as_ref());
+    one.scheme == other.scheme
+        && accounts.is_none_or(|(one, other)| one == other)
+        && (one.may_hold(&other) || other.may_hold(&one))
 }
 
 /// The location of a table's files.
 struct Files<'a> {
     scheme: &'a str,
+    /// The storage account on Azure, if the path names it.
+    account: Option<String>,
     folder: Vec<String>,
     pattern: Option<Pattern>,
 }
@@ -26,9 +31,22 @@ struct Files<'a> {
 impl<'a> Files<'a> {
     fn at(url: &'a str) -> Self {
         let (scheme, path, pattern) = table_root::parts(url);
-        let scheme = if s3::SCHEMES.contains(&scheme) { "s3" } else { scheme };
+        let service = Service::of_scheme(scheme);
         let segments = path.split('/').filter(|segment| !segment.is_empty());
-        Self { scheme, folder: segments.map(str::to_owned).collect(), pattern }
+        let mut folder: Vec<_> = segments.map(str::to_owned).collect();
+        let mut account = None;
+        if let (Some(Service::Azure), Some(first)) = (service, folder.first_mut())
+            && let Some((container, host)) = first.split_once('@')
+        {
+            account = host.split('.').next().map(str::to_owned);
+            first.truncate(container.len());
+        }
+        Self {
+            scheme: service.map_or(scheme, |service| service.scheme()),
+            account,
+            folder,
+            pattern,
+        }
     }
 
     /// Returns whether files in another table's folder may belong to this table.
@@ -58,6 +76,9 @@ mod tests {
         check("file:///a", "file:///ab", false);
         check("file:///a", "sdfs:///a", false);
         check("s3://b/x", "s3a://b/x/y", true);
+        check("s3://b/x", "gs://b/x", false);
+        check("az://c/x", "abfss://c@a.dfs.core.windows.net/x", true);
+        check("wasbs://c@b.blob.core.windows.net/x", "abfss://c@a.dfs.core.windows.net/x", false);
         check("sdfs:///a/x", "sdfs:///a/y", false);
     }
 

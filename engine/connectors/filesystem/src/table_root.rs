@@ -84,13 +84,13 @@ impl TableRoot {
         self.scheme == SDFS && is_managed_directory(&self.display(&self.path))
     }
 
-    /// Returns the directories above this one, the root first. On S3, the root is the bucket.
+    /// Returns the directories above this one, the root first. In a cloud, the root is the bucket.
     pub(super) fn ancestors(&self) -> Vec<Self> {
         let ancestor = |depth: usize| {
             let path: Path = self.path.parts().take(depth).collect();
             Self { url: self.display(&path), path, pattern: None, ..self.clone() }
         };
-        (usize::from(self.is_on_s3())..self.path.parts().count()).map(ancestor).collect()
+        (usize::from(self.is_in_cloud())..self.path.parts().count()).map(ancestor).collect()
     }
 
     /// Returns the directories of the tables that this path may select from, the nearest first: the
@@ -103,10 +103,10 @@ impl TableRoot {
     }
 
     /// Formats a path for messages.
-    pub(super) fn display(&self, path: &Path) -> String {
+    pub(super) fn display(&self, path: &impl fmt::Display) -> String {
         match self.scheme.as_str() {
             FILE => format!("/{path}"),
-            "s3" => format!("s3://{path}"),
+            scheme if self.is_in_cloud() => format!("{scheme}://{path}"),
             scheme => format!("{scheme}:///{path}"),
         }
     }
@@ -122,8 +122,8 @@ impl TableRoot {
         self.scheme != FILE
     }
 
-    pub(super) fn is_on_s3(&self) -> bool {
-        s3::SCHEMES.contains(&self.scheme.as_str())
+    pub(super) fn is_in_cloud(&self) -> bool {
+        s3::Service::of_scheme(&self.scheme).is_some()
     }
 
     /// Returns whether the path has wildcards.
@@ -207,23 +207,23 @@ impl TableRoot {
         Ok(if object.is_some() && self.hides_directory().await? { None } else { object })
     }
 
-    /// Returns whether a file keeps the path from being a directory. An empty object on S3 does not,
+    /// Returns whether a file keeps the path from being a directory. An empty object in a cloud does not,
     /// because some tools mark a directory with one.
     pub(super) async fn is_taken_by_file(&self) -> Result<bool> {
-        Ok(self.single_file().await?.is_some_and(|file| file.size > 0 || !self.is_on_s3()))
+        Ok(self.single_file().await?.is_some_and(|file| file.size > 0 || !self.is_in_cloud()))
     }
 
     async fn object_at_path(&self) -> Result<Option<ObjectMeta>> {
-        if self.is_pattern() || (self.is_on_s3() && self.url.ends_with('/')) {
+        if self.is_pattern() || (self.is_in_cloud() && self.url.ends_with('/')) {
             return Ok(None);
         }
         self.head(&self.path).await
     }
 
-    /// Returns whether there are objects below the object at the path, which only S3 is asked. The
+    /// Returns whether there are objects below the object at the path, which only a cloud is asked. The
     /// reader of a single object may have no right to list.
     async fn hides_directory(&self) -> Result<bool> {
-        if !self.is_on_s3() {
+        if !self.is_in_cloud() {
             return Ok(false);
         }
         match self.store.list(Some(&self.path)).try_next().await {
@@ -439,7 +439,7 @@ impl TableRoot {
         let files = self.store.list(Some(path)).try_collect::<Vec<_>>().await;
         let failed = |error| Error::storage(format!("list '{}'", self.display(path)), error);
         files
-            .map(|files| if self.is_on_s3() { without_markers(files) } else { files })
+            .map(|files| if self.is_in_cloud() { without_markers(files) } else { files })
             .map_err(failed)
     }
 }

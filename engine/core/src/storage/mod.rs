@@ -23,9 +23,11 @@ use object_store::path::Path;
 pub use input::{Input, InputBlocks};
 pub use local::LocalStore;
 pub use reserved::{SYSTEM_DIRECTORIES, is_system_path};
+#[doc(hidden)]
+pub use s3::CLOUD_OPTIONS;
 pub use system::{SystemRows, SystemScan, SystemTables};
 
-use self::s3::S3Store;
+use self::s3::{S3Store, Service};
 use crate::{Error, Result};
 
 /// Maps URL schemes to object stores. Cheap to clone.
@@ -38,7 +40,7 @@ pub struct Storage {
     system: Option<Arc<dyn SystemTables>>,
     /// The checkpoint store and the directory of the state files, within a job.
     state: Option<(Arc<dyn ObjectStore>, Path)>,
-    /// S3 with the options of a table. Without it, the environment says how to reach S3.
+    /// Cloud storage with the options of a table. Without it, the environment says how to reach it.
     s3: Option<S3Store>,
     /// Values that crates above this one pass to their connectors, the newest last.
     extensions: Vec<Arc<dyn Any + Send + Sync>>,
@@ -99,17 +101,32 @@ impl Storage {
         Self { s3: Some(self.s3(options)), ..self.clone() }
     }
 
+    /// As [`Self::for_table`], but `references` gives the value of each option. It is asked again every
+    /// few seconds and after a denial. An empty value counts as unset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_table_with(
+        &self,
+        options: &BTreeMap<String, String>,
+        references: Arc<dyn s3::References>,
+    ) -> Self {
+        Self { s3: Some(S3Store::new(options, references)), ..self.clone() }
+    }
+
     /// Returns S3 as the `s3.*` entries of `options` reach it. They may refer to the secrets in this
-    /// storage.
+    /// storage. Once [qualified](S3Store::qualified), the store reaches the other clouds too.
     #[must_use]
     pub fn s3(&self, options: &s3::Options) -> S3Store {
-        let own = options.iter().filter(|(key, _)| key.starts_with("s3."));
-        let own = own.map(|(key, value)| (key.clone(), value.clone())).collect();
-        S3Store::new(own, Box::new(Self { stores: Arc::clone(&self.stores), ..Self::default() }))
+        S3Store::new(
+            options,
+            Arc::new(Self { stores: Arc::clone(&self.stores), ..Self::default() }),
+        )
     }
 
     /// Returns the checkpoint store and the directory of the job's state files.
-    pub(crate) fn state_directory(&self) -> Option<&(Arc<dyn ObjectStore>, Path)> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn state_directory(&self) -> Option<&(Arc<dyn ObjectStore>, Path)> {
         self.state.as_ref()
     }
 
@@ -146,17 +163,20 @@ impl Storage {
         let (scheme, path) = url
             .split_once("://")
             .ok_or_else(|| Error::Invalid(format!("path '{url}' has no scheme such as file://")))?;
-        let store: Arc<dyn ObjectStore> = match self.stores.get(scheme) {
-            Some(store) => Arc::clone(store),
-            None if s3::SCHEMES.contains(&scheme) => {
-                Arc::new(self.s3.clone().unwrap_or_else(|| self.s3(&s3::Options::new())))
-            }
-            None => {
-                let known = self.stores.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-                let text = format!("path '{url}': unknown scheme '{scheme}'; use one of {known}");
-                return Err(Error::Invalid(text));
-            }
-        };
+        let store: Arc<dyn ObjectStore> =
+            match (self.stores.get(scheme), Service::of_scheme(scheme)) {
+                (Some(store), _) => Arc::clone(store),
+                (None, Some(service)) => Arc::new(
+                    self.s3.clone().unwrap_or_else(|| self.s3(&s3::Options::new())).on(service),
+                ),
+                (None, None) => {
+                    let known =
+                        self.stores.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+                    let text =
+                        format!("path '{url}': unknown scheme '{scheme}'; use one of {known}");
+                    return Err(Error::Invalid(text));
+                }
+            };
         let path = Path::parse(path.trim_matches('/'))
             .map_err(|error| Error::storage(format!("read the path '{url}'"), error.into()))?;
         Ok((store, path))

@@ -155,8 +155,8 @@ fn options_of_hints_are_checked_as_those_of_tables() {
             "invalid_option 1:31: a hint cannot change a table's connector (use CREATE TABLE … LIKE to define a table with other options)",
         ),
         (
-            "SELECT n FROM out /*+ OPTIONS('path' = 'gs://x') */",
-            "invalid_option 1:40: path 'gs://x': unsupported scheme 'gs'; the supported schemes are file, s3, sdfs",
+            "SELECT n FROM out /*+ OPTIONS('path' = 'hdfs://x') */",
+            "invalid_option 1:40: path 'hdfs://x': unsupported scheme 'hdfs'; the supported schemes are abfss, az, file, gs, s3, sdfs, wasbs",
         ),
         (
             "WITH w AS (SELECT 1 AS n) SELECT n FROM w /*+ OPTIONS('number-of-rows' = '1') */",

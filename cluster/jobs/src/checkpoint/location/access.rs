@@ -1,9 +1,9 @@
-//! Records in SDFS how the nodes reach a script's directory on S3.
+//! Records in SDFS how the nodes reach a script's directory in a cloud.
 
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_engine::storage::s3::{Options, QUALIFIER, shown};
+use rainstorm_engine::storage::s3::{Options, QUALIFIER, Service, shown};
 use rainstorm_engine::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -15,15 +15,15 @@ const FORMAT: Format = Format::new("S3 settings", VERSION as u32);
 #[derive(Serialize, Deserialize)]
 struct Access {
     format: u16,
-    /// The `s3.*` settings. Keys are references, never values.
+    /// The `s3.*`, `azure.*` and `gcs.*` settings. Keys are references, never values.
     options: Options,
 }
 
-pub(super) fn is_on_s3(path: &Path) -> bool {
-    path.as_ref().split('/').next() == Some(QUALIFIER)
+pub(super) fn is_in_cloud(path: &Path) -> bool {
+    Service::of_path(path).is_some()
 }
 
-/// Returns the settings that reach a path in or below a `steps` directory on S3.
+/// Returns the settings that reach a path in or below a `steps` directory in a cloud.
 pub(super) async fn read(sdfs: &dyn ObjectStore, path: &Path) -> Result<Options> {
     let found = json::read::<Access>(sdfs, &file_of(path)?, FORMAT).await?;
     found.map(|(access, _)| access.options).ok_or_else(|| {
@@ -35,9 +35,11 @@ pub(super) async fn write(sdfs: &dyn ObjectStore, path: &Path, options: &Options
     json::write(sdfs, &file_of(path)?, &Access { format: VERSION, options: options.clone() }).await
 }
 
-/// Returns the file for a path of the form `s3:/<directory>/<name>/steps/…`.
+/// Returns the file for a path of the form `s3:/<directory>/<name>/steps/…`. Any other scheme
+/// is part of the file's name.
 fn file_of(path: &Path) -> Result<Path> {
-    let segments: Vec<_> = path.as_ref().split('/').skip(1).collect();
+    let segments: Vec<_> =
+        path.as_ref().split('/').skip_while(|segment| *segment == QUALIFIER).collect();
     let steps = segments.iter().rposition(|segment| *segment == "steps").unwrap_or(0);
     let Some((name, directory)) = segments[..steps].split_last() else {
         return Err(Error::Invalid(format!("{} is not the path of a checkpoint", shown(path))));

@@ -1,4 +1,4 @@
-//! One object store over SDFS and the checkpoint directories on S3.
+//! One object store over SDFS and the checkpoint directories in a cloud.
 
 use std::fmt;
 use std::ops::Range;
@@ -17,7 +17,7 @@ use object_store::{
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::storage::Storage;
 
-use super::access::{self, is_on_s3};
+use super::access::{self, is_in_cloud};
 
 /// How many objects are deleted at once.
 const DELETES_AT_ONCE: usize = 10;
@@ -39,7 +39,7 @@ impl CheckpointFiles {
 
     /// Returns the store of a path. Nothing is cached, so that every node sees changed settings.
     async fn store_of(&self, path: &Path) -> Result<Arc<dyn ObjectStore>> {
-        if !is_on_s3(path) {
+        if !is_in_cloud(path) {
             return Ok(Arc::clone(&self.sdfs));
         }
         match access::read(&*self.sdfs, path).await {
@@ -103,7 +103,7 @@ impl ObjectStore for CheckpointFiles {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let Some(prefix) = prefix.filter(|prefix| is_on_s3(prefix)).cloned() else {
+        let Some(prefix) = prefix.filter(|prefix| is_in_cloud(prefix)).cloned() else {
             return self.sdfs.list(prefix);
         };
         let files = self.clone();

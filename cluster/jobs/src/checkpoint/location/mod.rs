@@ -1,4 +1,5 @@
 //! Where a script keeps its checkpoints: in SDFS, or on S3 if `execution.checkpointing.dir` says so.
+//! All that is said of S3 here holds for Azure and Google Cloud Storage too.
 //!
 //! ```text
 //! SDFS  jobs/<name>/_s3/location            the `steps` directory on S3, and this cluster's claim
@@ -22,11 +23,11 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::storage::Storage;
-use rainstorm_engine::storage::s3::{self, Options, QUALIFIER, shown};
+use rainstorm_engine::storage::s3::{self, Options, shown};
 use rainstorm_engine::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 
-use self::access::is_on_s3;
+use self::access::is_in_cloud;
 pub use self::files::CheckpointFiles;
 use super::store::CheckpointStore;
 use crate::json;
@@ -90,8 +91,8 @@ impl Locations {
     /// Returns the `steps` directory that the settings ask for, with a store that reaches it.
     #[must_use]
     pub fn requested(&self, name: &str, settings: &Options) -> Option<(s3::S3Store, Path)> {
-        let directory = s3::path_of(settings.get(DIRECTORY)?)?;
-        let steps = Path::from(format!("{QUALIFIER}/{directory}/{name}/steps"));
+        let directory = s3::qualified_path(settings.get(DIRECTORY)?)?;
+        let steps = Path::from(format!("{directory}/{name}/steps"));
         Some((self.storage.s3(settings).qualified(), steps))
     }
 
@@ -110,7 +111,7 @@ impl Locations {
         let Some((store, steps)) = requested else { return Ok(current) };
         if steps != current && self.has_checkpoints(&current).await? {
             // Release 0.1.0 accepted the setting without effect.
-            if start == Start::Restored && !is_on_s3(&current) {
+            if start == Start::Restored && !is_in_cloud(&current) {
                 return Ok(current);
             }
             return Err(Error::Invalid(format!(
@@ -131,7 +132,7 @@ impl Locations {
     /// # Errors
     /// `Storage`, or `Restore` if a file is malformed or of a newer format.
     pub async fn claim(&self, name: &str, steps: &Path) -> Result<()> {
-        if !is_on_s3(steps) {
+        if !is_in_cloud(steps) {
             return Ok(());
         }
         let files = &*self.files;
@@ -158,7 +159,7 @@ impl Locations {
     pub async fn connect(&self, savepoint: &str, settings: &Options) -> Result<()> {
         let path = Path::from(savepoint);
         // A running job may depend on the recorded settings, so they stay if they work.
-        if !is_on_s3(&path) || self.files.head(&path).await.is_ok() {
+        if !is_in_cloud(&path) || self.files.head(&path).await.is_ok() {
             return Ok(());
         }
         match self.storage.s3(settings).qualified().head(&path).await {

@@ -70,7 +70,7 @@ impl ScriptRun {
             return Ok(());
         }
         let text = format!(
-            "job {} keeps its checkpoints in SDFS, where it started; to move to S3, start it from \
+            "job {} keeps its checkpoints in SDFS, where it started; to move them, start it from \
              a savepoint under another name",
             self.name
         );

@@ -182,14 +182,15 @@ async fn existing(repository: &Repository, directory: &str) -> Result<Vec<u64>> 
     Ok(numbers)
 }
 
-/// Returns the path of a local directory, or `None` for one on S3.
+/// Returns the path of a local directory, or `None` for one in a cloud.
 fn local_path(directory: &str) -> Result<Option<&Path>> {
     let path = directory.strip_prefix("file://").unwrap_or(directory);
     match path_of(directory) {
         Some(key) if !key.is_empty() => Ok(None),
         None if !path.is_empty() && !path.contains("://") => Ok(Some(Path::new(path))),
         _ => Err(CliError::new(format!(
-            "cannot keep backups in '{directory}': expected a local directory or s3://BUCKET/PATH"
+            "cannot keep backups in '{directory}': expected a local directory or s3://BUCKET/PATH, \
+             az://CONTAINER/PATH or gs://BUCKET/PATH"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! `rainstorm fs`: file operations on SDFS, and transfers to and from S3.
+//! `rainstorm fs`: file operations on SDFS, and transfers to and from cloud storage.
 
 mod append;
 mod fsck;
@@ -50,7 +50,7 @@ pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
     let creates = matches!(fs.command, FsCommand::Put { .. } | FsCommand::Append { .. });
     let mut operation = context.interrupt.begin();
     let work = async {
-        if let Some(result) = Box::pin(run_on_s3(&fs.command)).await {
+        if let Some(result) = Box::pin(run_in_cloud(&fs.command)).await {
             return result;
         }
         let files = open(&fs.target, creates, context).await?;
@@ -204,26 +204,26 @@ async fn download(store: &dyn ObjectStore, arguments: &[String], recursive: bool
     }
 }
 
-/// Runs a command whose paths are on S3, which needs no cluster. Returns `None` for any other.
-async fn run_on_s3(command: &FsCommand) -> Option<Result<()>> {
+/// Runs a command whose paths are in a cloud, which needs no cluster. Returns `None` for any other.
+async fn run_in_cloud(command: &FsCommand) -> Option<Result<()>> {
     let store = &Storage::default().s3(&BTreeMap::new()).qualified();
-    let are_on_s3 = |paths: &[String]| {
+    let are_in_cloud = |paths: &[String]| {
         !paths.is_empty() && paths.iter().all(|path| path_of(path).is_some_and(|it| !it.is_empty()))
     };
     Some(match command {
-        FsCommand::Put { locals, path, recursive, create, .. } if are_on_s3(from_ref(path)) => {
+        FsCommand::Put { locals, path, recursive, create, .. } if are_in_cloud(from_ref(path)) => {
             // S3 has no system data.
             let options = put::Options { recursive: *recursive, create: *create, force: true };
             put(store, locals, path, options).await
         }
         FsCommand::Get { paths, recursive } => match paths.as_slice() {
-            [_] if are_on_s3(paths) => download(store, paths, *recursive).await,
-            [sources @ .., last] if are_on_s3(sources) && path_of(last).is_none() => {
+            [_] if are_in_cloud(paths) => download(store, paths, *recursive).await,
+            [sources @ .., last] if are_in_cloud(sources) && path_of(last).is_none() => {
                 download(store, paths, *recursive).await
             }
             _ => return refusal(command),
         },
-        FsCommand::Ls { paths, recursive, .. } if are_on_s3(paths) => {
+        FsCommand::Ls { paths, recursive, .. } if are_in_cloud(paths) => {
             each(paths, async |path| list(store, path, *recursive).await).await
         }
         _ => return refusal(command),
@@ -251,7 +251,7 @@ fn refusal(command: &FsCommand) -> Option<Result<()>> {
         FsCommand::Df { .. } | FsCommand::Cache { .. } => Vec::new(),
     };
     let text = "S3 URLs work only in `fs put LOCAL… s3://BUCKET/KEY`, `fs get s3://BUCKET/KEY… \
-                [LOCAL]` and `fs ls s3://BUCKET/KEY…`";
+                [LOCAL]` and `fs ls s3://BUCKET/KEY…`, and so do those of Azure and Google";
     paths.iter().any(|path| path_of(path).is_some()).then(|| Err(CliError::new(text.to_owned())))
 }
 

@@ -6,7 +6,7 @@ use futures::stream::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use rainstorm_engine::connector::filesystem::Pattern;
-use rainstorm_engine::storage::s3::{QUALIFIER, path_of, shown};
+use rainstorm_engine::storage::s3::{Service, qualified_path, shown};
 
 use crate::cli::error::{CliError, Result};
 
@@ -22,10 +22,8 @@ pub(super) fn child(path: &Path, name: &str) -> Result<Path> {
 }
 
 fn inner(path: &str) -> String {
-    match path_of(path) {
-        Some(path) => format!("{QUALIFIER}/{path}"),
-        None => path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/').to_owned(),
-    }
+    qualified_path(path)
+        .unwrap_or_else(|| path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/').to_owned())
 }
 
 /// Expands a pattern into files and directories. A path without wildcards is returned unchecked.
@@ -76,7 +74,7 @@ pub(super) async fn entry(store: &dyn ObjectStore, path: &Path) -> Result<Option
     }
     match store.head(path).await {
         // Tools mark a directory on S3 with an empty object.
-        Ok(meta) if meta.size == 0 && is_on_s3(path) => {
+        Ok(meta) if meta.size == 0 && is_in_cloud(path) => {
             let is_marker = matches!(store.list(Some(path)).next().await, Some(Ok(_)));
             return Ok(Some(if is_marker { Entry::Directory } else { Entry::File(meta) }));
         }
@@ -88,8 +86,8 @@ pub(super) async fn entry(store: &dyn ObjectStore, path: &Path) -> Result<Option
     Ok(inside.map(|_| Entry::Directory))
 }
 
-fn is_on_s3(path: &Path) -> bool {
-    path.as_ref().split('/').next() == Some(QUALIFIER)
+fn is_in_cloud(path: &Path) -> bool {
+    Service::of_path(path).is_some()
 }
 
 /// Finds a file.
@@ -116,7 +114,7 @@ pub(super) async fn check_places(store: &dyn ObjectStore, paths: &[&Path]) -> Re
         parents.extend(depths.map(|depth| path.parts().take(depth).collect::<Path>()));
     }
     // Keys for S3 often have no rights above their own prefix.
-    for parent in parents.into_iter().filter(|parent| !is_on_s3(parent)) {
+    for parent in parents.into_iter().filter(|parent| !is_in_cloud(parent)) {
         match store.head(&parent).await {
             Ok(_) => {
                 return Err(CliError::new(format!(

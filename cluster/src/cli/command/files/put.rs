@@ -7,7 +7,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::storage::s3::{QUALIFIER, shown};
+use rainstorm_engine::storage::s3::{Service, shown};
 use rainstorm_sdfs::UPLOADS;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -142,8 +142,8 @@ async fn upload(
     size: Option<u64>,
     create: bool,
 ) -> Result<()> {
-    let is_on_s3 = path.prefix_matches(&Path::from(QUALIFIER));
-    let part_bytes = match (is_on_s3, create) {
+    let is_in_cloud = Service::of_path(path).is_some();
+    let part_bytes = match (is_in_cloud, create) {
         (false, _) => PART_BYTES,
         (true, false) => S3_PART_BYTES.max(size.unwrap_or(0).div_ceil(S3_PARTS_MAX)) as usize,
         (true, true) => S3_CREATE_BYTES,
@@ -154,8 +154,10 @@ async fn upload(
         store.put_opts(path, first.into(), PutOptions::from(mode)).await?;
         return Ok(());
     }
-    if is_on_s3 && create {
-        return Err(CliError::new("on S3, --create needs a file below 256 MiB".to_owned()));
+    if is_in_cloud && create {
+        return Err(CliError::new(
+            "in cloud storage, --create needs a file below 256 MiB".to_owned(),
+        ));
     }
     // A multipart upload cannot be conditional, but a rename can.
     let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));

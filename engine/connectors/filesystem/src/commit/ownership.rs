@@ -95,7 +95,9 @@ async fn foreign<'a, 'b>(
     for outer in root.ancestors() {
         let log = match CommitLog::list(&outer, Since::LastOverwrite).await {
             // The keys may be limited to the table's own directory.
-            Err(error) if root.is_on_s3() && s3::is_denied(&error) && !may_be_partition => continue,
+            Err(error) if root.is_in_cloud() && s3::is_denied(&error) && !may_be_partition => {
+                continue;
+            }
             log => log?,
         };
         let committed: BTreeSet<&str> = log.visible().into_iter().collect();

@@ -1,4 +1,4 @@
-//! Reports the objects on S3 that look like data of a table but are not read.
+//! Reports the objects in a cloud that look like data of a table but are not read.
 //!
 //! Only readers can warn the user, so each such object becomes a split without rows.
 
@@ -31,22 +31,22 @@ fn is_stand_in(path: &str) -> bool {
 pub(crate) fn is_unreadable_data(root: &TableRoot, file: &ObjectMeta) -> bool {
     s3::unreadable_path(root.relative(&file.location)).is_some_and(|name| {
         let names = name.split('/').filter(|name| !["", ".", ".."].contains(name));
-        root.is_on_s3() && root.holds(&names.collect::<Vec<_>>().join("/"))
+        root.is_in_cloud() && root.holds(&names.collect::<Vec<_>>().join("/"))
     })
 }
 
 /// Returns the URL of the object that a stand-in is for, and why it is not read.
 pub(crate) fn explain(root: &TableRoot, path: &Path) -> Option<(String, &'static str)> {
-    if !root.is_on_s3() {
+    if !root.is_in_cloud() {
         return None;
     }
     if path.filename() == Some(NAMESAKE) {
         let reason = "it is named like the table's directory; rename the object, or end the \
                       table's path with '/'";
-        return Some((format!("s3://{}", root.path), reason));
+        return Some((root.display(&root.path), reason));
     }
     let real = s3::unreadable_path(path.as_ref())?;
-    Some((format!("s3://{}", real.escape_debug()), s3::UNREADABLE))
+    Some((root.display(&real.escape_debug()), s3::UNREADABLE))
 }
 
 /// Returns the position at which a listed file begins. That of a stand-in is its end.

@@ -7,28 +7,28 @@
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, LazyLock, Mutex};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::{FutureExt as _, TryFutureExt as _};
 use lru::LruCache;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredentialProvider, Checksum};
-use object_store::client::SpawnedReqwestConnector;
-use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
+use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{
-    Attribute, Attributes, BackoffConfig, Error, GetOptions, GetResult, MultipartUpload,
-    ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode, PutMultipartOptions, PutOptions,
-    PutPayload, PutResult, Result, RetryConfig, UpdateVersion, UploadPart,
+    Attribute, Attributes, Error, GetOptions, GetRange, GetResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt as _, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    PutResult, Result, UpdateVersion, UploadPart,
 };
 use rainstorm_base::ids::unique_id;
 use reqwest::StatusCode;
 use tokio::sync::OnceCell;
 
-use super::access::Access;
-use super::failure::{describe, final_status, permanent, transient};
+use super::access::{Access, Role, current};
+use super::blobs::Blobs;
+use super::failure::final_status;
 use super::resolver::Resolver;
-use super::transport::{RUNTIME, Transport};
+use super::service::Service;
+use super::transport::{RETRIES, Transport};
 use crate::sync::lock;
 
 /// Begins the name of the object on which conditional writes are tested.
@@ -39,55 +39,63 @@ const BUCKETS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero"
 const CONFLICTS_MAX: usize = 8;
 /// How often a read is tried if it is denied although the object is listed.
 const DENIALS_MAX: usize = 3;
-/// About half a minute of retries, or two minutes if the requests time out.
-const RETRIES: RetryConfig = RetryConfig {
-    backoff: BackoffConfig {
-        init_backoff: Duration::from_millis(50),
-        max_backoff: Duration::from_secs(3),
-        base: 3.0,
-    },
-    max_retries: 20,
-    retry_timeout: Duration::from_mins(2),
-};
 
 type Buckets = LruCache<(Access, String), Arc<Known>>;
 
 /// What the process knows about a bucket, as one set of credentials reaches it.
 struct Known {
-    /// Fetches and caches the credentials of the node's role, if they are used.
-    role: Option<AwsCredentialProvider>,
+    role: Role,
     exists: OnceCell<()>,
     /// Whether writes need checksums. It is set once the probe has passed.
     needs_checksums: OnceCell<bool>,
 }
 
 impl Known {
-    /// Returns the process's entry for a bucket. `builder` is configured by `access`.
-    fn of(access: Access, name: &str, builder: &AmazonS3Builder) -> Result<Arc<Self>> {
+    /// Returns the process's entry for a bucket.
+    fn of(access: &Access, name: &str) -> Result<Arc<Self>, String> {
         static BUCKETS: LazyLock<Mutex<Buckets>> =
             LazyLock::new(|| Mutex::new(LruCache::new(BUCKETS_MAX)));
-        let uses_role = access.uses_role();
-        let create = || -> Result<Arc<Self>> {
-            let role = uses_role.then(|| role_of(builder.clone())).transpose()?;
+        let create = || {
+            let role = access.role()?;
             Ok(Arc::new(Self { role, exists: OnceCell::new(), needs_checksums: OnceCell::new() }))
         };
-        lock(&BUCKETS).try_get_or_insert((access, name.to_owned()), create).cloned()
+        lock(&BUCKETS).try_get_or_insert((access.clone(), name.to_owned()), create).cloned()
     }
 }
 
-/// Returns the provider of a role's credentials, whose requests have `object_store`'s own timeouts.
-fn role_of(builder: AmazonS3Builder) -> Result<AwsCredentialProvider> {
-    let runtime = RUNTIME.as_ref().map_err(|error| transient(error.to_string()))?;
-    let connector = SpawnedReqwestConnector::new(runtime.handle().clone());
-    Ok(Arc::clone(builder.with_http_connector(connector).build()?.credentials()))
+/// Returns the keys and the region that the `s3.*` options of a resolver give.
+pub(super) async fn signing_keys(
+    resolver: &Resolver,
+) -> crate::Result<(Arc<AwsCredential>, String)> {
+    let access = resolver.access().await?;
+    let none = || crate::Error::Invalid("anonymous access has no keys to sign with".to_owned());
+    let Access::S3(amazon) = &access else { return Err(none()) };
+    // An entry without a bucket caches the role's keys.
+    let known = Known::of(&access, "").map_err(crate::Error::Invalid)?;
+    let keys = current(amazon.keys(), known.role.amazon.as_deref()).await.map_err(|error| {
+        crate::Error::storage(
+            "fetch the keys of the node's role",
+            Service::S3.transient(error.to_string()),
+        )
+    })?;
+    Ok((keys.ok_or_else(none)?, amazon.region().to_owned()))
 }
 
-/// A bucket, as one store reaches it.
+/// A client of `object_store` for one bucket.
+pub(super) trait Client: ObjectStore + PaginatedListStore {}
+
+impl<T: ObjectStore + PaginatedListStore> Client for T {}
+
+/// A bucket or a container, as one store reaches it.
 pub(super) struct Bucket {
     /// The client for all requests but writes, which use [`Self::writer`].
-    pub(super) client: AmazonS3,
+    pub(super) client: Arc<dyn Client>,
+    pub(super) service: Service,
     pub(super) name: String,
-    builder: AmazonS3Builder,
+    /// On S3, the configuration of the client.
+    builder: Option<AmazonS3Builder>,
+    /// On Azure, the client for copies and deletions.
+    blobs: Option<Blobs>,
     known: Arc<Known>,
 }
 
@@ -97,36 +105,68 @@ impl fmt::Debug for Bucket {
     }
 }
 
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} '{}'", self.service.noun(), self.name)
+    }
+}
+
 impl Bucket {
     /// Creates a client for a bucket. It makes no request and opens no connection.
-    pub(super) fn open(access: Access, resolver: &Arc<Resolver>, name: &str) -> Result<Arc<Self>> {
-        let invalid = |reason| permanent(format!("cannot use bucket '{name}': {reason}"));
-        let mut builder = access.builder(name).map_err(invalid)?.with_retry(RETRIES);
-        let known = Known::of(access, name, &builder)?;
-        if let Some(role) = &known.role {
-            builder = builder.with_credentials(Arc::clone(role));
-        }
-        let transport = Transport { resolver: Arc::clone(resolver), role: known.role.clone() };
-        let builder = builder.with_http_connector(transport);
-        let client = builder.clone().build()?;
-        Ok(Arc::new(Self { client, name: name.to_owned(), builder, known }))
+    pub(super) fn open(access: &Access, resolver: &Arc<Resolver>, name: &str) -> Result<Arc<Self>> {
+        let service = resolver.service;
+        let invalid = |reason: String| service.unusable(name, &reason);
+        let known = Known::of(access, name).map_err(invalid)?;
+        let transport = Transport {
+            resolver: Arc::clone(resolver),
+            access: access.clone(),
+            bucket: name.to_owned(),
+            role: known.role.clone(),
+        };
+        let (client, builder, blobs): (Arc<dyn Client>, _, _) = match access {
+            Access::S3(amazon) => {
+                let mut builder = amazon.builder(name).map_err(invalid)?.with_retry(RETRIES);
+                if let Some(role) = &known.role.amazon {
+                    builder = builder.with_credentials(Arc::clone(role));
+                }
+                let builder = builder.with_http_connector(transport);
+                (Arc::new(builder.clone().build()?), Some(builder), None)
+            }
+            Access::Azure(azure) => {
+                let container = azure.container(name).map_err(invalid)?;
+                let builder = container.builder().with_retry(RETRIES);
+                let client = builder.with_http_connector(transport.clone()).build()?;
+                (Arc::new(client), None, Some(Blobs { container, transport }))
+            }
+            Access::Google(google) => {
+                let builder = google.builder(name).with_retry(RETRIES);
+                (Arc::new(builder.with_http_connector(transport).build()?), None, None)
+            }
+        };
+        Ok(Arc::new(Self { client, service, name: name.to_owned(), builder, blobs, known }))
     }
 
     /// Words the error of an action on a key.
     pub(super) fn failed(&self, verb: &str, key: &Path, error: Error) -> Error {
-        describe(&self.name, &format!("{verb} '{key}'"), error)
+        self.service.describe(&self.name, &format!("{verb} '{key}'"), error)
     }
 
     /// Reads an object. If a policy limits listing to a prefix, S3 may deny the request for a
     /// missing key, so a listing tells whether the key exists.
-    pub(super) async fn get(&self, key: &Path, options: GetOptions) -> Result<GetResult> {
+    pub(super) async fn get(&self, key: &Path, mut options: GetOptions) -> Result<GetResult> {
+        // Azure has no ranges that count from the end.
+        if let (Service::Azure, Some(GetRange::Suffix(length))) = (self.service, &options.range) {
+            let meta =
+                self.client.head(key).await.map_err(|error| self.failed("read", key, error))?;
+            options.range = (meta.size > *length).then(|| GetRange::Offset(meta.size - length));
+        }
         let mut denials = 0;
         let error = loop {
             let error = match self.client.get_opts(key, options.clone()).await {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
-            if final_status(&error) != Some(StatusCode::FORBIDDEN) {
+            if self.service != Service::S3 || final_status(&error) != Some(StatusCode::FORBIDDEN) {
                 break error;
             }
             denials += 1;
@@ -178,7 +218,10 @@ impl Bucket {
         mut options: PutOptions,
     ) -> Result<PutResult> {
         let writer = self.writer(key).await?;
-        let id = mark(&mut options.attributes);
+        if let (Service::Google, PutMode::Update(expected)) = (self.service, &mut options.mode) {
+            expected.version = self.generation(key, expected.e_tag.as_deref()).await?;
+        }
+        let id = mark(self.service, &mut options.attributes);
         for _ in 0..CONFLICTS_MAX {
             let error = match writer.put_opts(key, payload.clone(), options.clone()).await {
                 Ok(result) => return Ok(result),
@@ -191,7 +234,32 @@ impl Bucket {
                 _ => return Err(self.failed("write", key, error)),
             }
         }
-        Err(transient(format!("writes of '{key}' in bucket '{}' keep conflicting", self.name)))
+        Err(self.service.transient(format!("writes of '{key}' in {self} keep conflicting")))
+    }
+
+    /// Returns the generation of an object that still has this etag. Google's conditions take a
+    /// generation, which listings lack, so callers know only etags.
+    async fn generation(&self, key: &Path, e_tag: Option<&str>) -> Result<Option<String>> {
+        match self.get(key, GetOptions::new().with_head(true)).await {
+            Ok(found) if found.meta.e_tag.as_deref() == e_tag => Ok(found.meta.version),
+            Ok(_) | Err(Error::NotFound { .. }) => Err(Error::Precondition {
+                path: key.to_string(),
+                source: "the object has changed".into(),
+            }),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes an object. As on S3, it need not exist.
+    pub(super) async fn delete(&self, key: &Path) -> Result<()> {
+        let deleted = match &self.blobs {
+            Some(blobs) => blobs.delete(key).await,
+            None => self.client.delete(key).await,
+        };
+        match deleted {
+            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed("delete", key, error)),
+        }
     }
 
     pub(super) async fn upload(
@@ -200,14 +268,19 @@ impl Bucket {
         mut options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let writer = self.writer(&key).await?;
-        let id = mark(&mut options.attributes);
+        let id = mark(self.service, &mut options.attributes);
         let parts = writer.put_multipart_opts(&key, options).await;
         let parts = parts.map_err(|error| self.failed("write", &key, error))?;
         Ok(Box::new(Upload { bucket: self, key, id, parts }))
     }
 
     pub(super) async fn copy(&self, from: &Path, to: &Path) -> Result<()> {
-        let Err(error) = self.writer(to).await?.copy(from, to).await else { return Ok(()) };
+        let writer = self.writer(to).await?;
+        let copied = match &self.blobs {
+            Some(blobs) => blobs.copy(from, to).await,
+            None => writer.copy(from, to).await,
+        };
+        let Err(error) = copied else { return Ok(()) };
         // Services differ in how they report a missing source.
         self.get(from, GetOptions::new().with_head(true)).await?;
         Err(self.failed(&format!("copy '{from}' to"), to, error))
@@ -217,7 +290,8 @@ impl Bucket {
     async fn written(&self, key: &Path, id: &str) -> Result<Written> {
         match self.get(key, GetOptions::new().with_head(true)).await {
             Ok(GetResult { attributes, meta, .. }) => {
-                let is_ours = attributes.get(&write_id()).is_some_and(|it| it.as_ref() == id);
+                let is_ours =
+                    attributes.get(&write_id(self.service)).is_some_and(|it| it.as_ref() == id);
                 let result = PutResult { e_tag: meta.e_tag, version: meta.version };
                 Ok(if is_ours { Written::ByUs(result) } else { Written::ByAnother })
             }
@@ -234,14 +308,15 @@ impl Bucket {
 
     /// Returns the client for writes. Fails unless the service honours conditional writes, which is
     /// tested once, beside `key`.
-    pub(super) async fn writer(&self, key: &Path) -> Result<AmazonS3> {
+    pub(super) async fn writer(&self, key: &Path) -> Result<Arc<dyn Client>> {
         let needs_checksums =
             self.known.needs_checksums.get_or_try_init(|| self.probe(key)).await?;
-        if *needs_checksums { self.with_checksums() } else { Ok(self.client.clone()) }
+        if *needs_checksums { self.with_checksums() } else { Ok(Arc::clone(&self.client)) }
     }
 
-    fn with_checksums(&self) -> Result<AmazonS3> {
-        self.builder.clone().with_checksum_algorithm(Checksum::SHA256).build()
+    fn with_checksums(&self) -> Result<Arc<dyn Client>> {
+        let Some(builder) = self.builder.clone() else { return Ok(Arc::clone(&self.client)) };
+        Ok(Arc::new(builder.with_checksum_algorithm(Checksum::SHA256).build()?))
     }
 
     /// Tests conditional writes, and returns whether writes need checksums.
@@ -250,33 +325,32 @@ impl Bucket {
         self.check_exists("write", key).await?;
         let name = format!("{PROBE}{}", unique_id().simple());
         let probe = key.parent().unwrap_or_default().join(name);
-        let mut outcome = honours_conditions(&self.client, &probe).await;
+        let mut outcome = honours_conditions(self.service, &*self.client, &probe).await;
         // A bucket with Object Lock refuses a write without a checksum as a bad request.
         let needs_checksums =
             outcome.as_ref().is_err_and(|it| final_status(it) == Some(StatusCode::BAD_REQUEST));
         if needs_checksums {
-            outcome = honours_conditions(&self.with_checksums()?, &probe).await;
+            outcome = honours_conditions(self.service, &*self.with_checksums()?, &probe).await;
         }
         if !outcome.as_ref().is_err_and(|error| final_status(error).is_none()) {
             // A probe that stays is harmless: listings leave it out.
-            let _ = self.client.delete(&probe).await;
+            let _ = self.delete(&probe).await;
         }
         match outcome {
             Ok(true) => Ok(needs_checksums),
             Err(error) if final_status(&error) != Some(StatusCode::NOT_IMPLEMENTED) => {
                 Err(self.failed("write", key, error))
             }
-            _ => Err(permanent(format!(
-                "bucket '{}' does not support conditional writes (If-None-Match and If-Match), \
-                 without which concurrent commits would overwrite each other; nothing was written",
-                self.name
+            _ => Err(self.service.permanent(format!(
+                "{self} does not support conditional writes (If-None-Match and If-Match), \
+                 without which concurrent commits would overwrite each other; nothing was written"
             ))),
         }
     }
 }
 
 /// Creates an object, and returns whether two writes whose conditions are false then fail.
-async fn honours_conditions(client: &AmazonS3, probe: &Path) -> Result<bool> {
+async fn honours_conditions(service: Service, client: &dyn Client, probe: &Path) -> Result<bool> {
     let is_rejected = |mode: PutMode| async move {
         match client.put_opts(probe, "probe".into(), mode.into()).await {
             Ok(_) => Ok(false),
@@ -284,7 +358,10 @@ async fn honours_conditions(client: &AmazonS3, probe: &Path) -> Result<bool> {
             Err(error) => Err(error),
         }
     };
-    let other = UpdateVersion { e_tag: Some(format!("\"{:032}\"", 0)), version: None };
+    let e_tag =
+        if service == Service::Azure { "0x8D0000000000000".to_owned() } else { "0".repeat(32) };
+    let other =
+        UpdateVersion { e_tag: Some(format!("\"{e_tag}\"")), version: Some("1".to_owned()) };
     is_rejected(PutMode::Create).await?;
     Ok(is_rejected(PutMode::Create).await? && is_rejected(PutMode::Update(other)).await?)
 }
@@ -302,14 +379,16 @@ enum Written {
     Never,
 }
 
-fn write_id() -> Attribute {
-    Attribute::Metadata("rainstorm-write".into())
+fn write_id(service: Service) -> Attribute {
+    // Azure allows no hyphen in the name, and proxies before S3 drop headers with an underscore.
+    let name = if service == Service::Azure { "rainstormwrite" } else { "rainstorm-write" };
+    Attribute::Metadata(name.into())
 }
 
 /// Adds a new write id to an object's metadata, and returns it.
-fn mark(attributes: &mut Attributes) -> String {
+fn mark(service: Service, attributes: &mut Attributes) -> String {
     let id = unique_id().simple().to_string();
-    attributes.insert(write_id(), id.clone().into());
+    attributes.insert(write_id(service), id.clone().into());
     id
 }
 

@@ -1,4 +1,4 @@
-//! The errors of the S3 store. Each names the bucket and the action.
+//! The errors of the store. Each names the bucket and the action.
 
 use std::error::Error as StdError;
 use std::{fmt, io};
@@ -7,16 +7,19 @@ use object_store::Error;
 use object_store::client::{HttpError, HttpErrorKind};
 use reqwest::StatusCode;
 
-/// The store's name in errors.
-const NAME: &str = "S3";
+use super::service::Service;
+
 /// Parts of the error codes that ask for a retry. Services send them with various statuses, and in
 /// variants such as `SlowDownWrite` and `KMS.ThrottlingException`.
-const TRANSIENT_CODES: [&str; 10] = [
+const TRANSIENT_CODES: [&str; 13] = [
     "BandwidthLimitExceeded",
     "InternalError",
     "OperationAborted",
+    "OperationTimedOut",
+    "PendingCopyOperation",
     "RequestLimitExceeded",
     "RequestTimeout",
+    "ServerBusy",
     "ServiceUnavailable",
     "SlowDown",
     "Throttl",
@@ -31,13 +34,15 @@ const EXPIRY_CODES: [&str; 4] =
 #[derive(Debug)]
 pub(super) struct Refusal {
     pub(super) status: StatusCode,
-    /// S3's error code, such as `AccessDenied`. It is empty if the response has no body.
+    /// The error code, such as `AccessDenied`. It is empty if the response has no body.
     pub(super) code: String,
     pub(super) message: String,
 }
 
 impl Refusal {
-    pub(super) const NO_BUCKET: &str = "NoSuchBucket";
+    pub(super) fn lacks_bucket(&self) -> bool {
+        ["NoSuchBucket", "ContainerNotFound"].contains(&self.code.as_str())
+    }
 
     /// Finds the response that caused an error.
     pub(super) fn of<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Self> {
@@ -49,8 +54,13 @@ impl Refusal {
         self.is_expiry() || TRANSIENT_CODES.iter().any(|part| self.code.contains(part))
     }
 
+    /// Returns whether other credentials may help.
+    pub(super) fn blames_keys(&self) -> bool {
+        self.is_expiry() || matches!(self.status.as_u16(), 401 | 403)
+    }
+
     /// Returns whether the token or the signature is too old.
-    pub(super) fn is_expiry(&self) -> bool {
+    fn is_expiry(&self) -> bool {
         EXPIRY_CODES.iter().any(|part| self.code.contains(part))
     }
 }
@@ -100,51 +110,64 @@ pub(super) fn fatal(message: String) -> HttpError {
     HttpError::new(HttpErrorKind::Unknown, io::Error::other(message))
 }
 
-fn denied(message: String) -> Error {
-    let source = Box::new(io::Error::new(io::ErrorKind::PermissionDenied, message));
-    Error::Generic { store: NAME, source }
-}
-
-/// Returns an error that no retry resolves, so that a job fails instead of restarting.
-pub(super) fn permanent(message: String) -> Error {
-    let source = Box::new(io::Error::new(io::ErrorKind::InvalidInput, message));
-    Error::Generic { store: NAME, source }
-}
-
-/// Returns an error after which a job restarts.
-pub(super) fn transient(message: String) -> Error {
-    Error::Generic { store: NAME, source: message.into() }
-}
-
-/// Words a client's error. `action` is a verb phrase such as `read 'a/b'`. The errors that callers
-/// match, such as `NotFound`, keep their variants.
-pub(super) fn describe(bucket: &str, action: &str, error: Error) -> Error {
-    let what = format!("the request to {action} in bucket '{bucket}'");
-    if let Some(refusal) = Refusal::of(&error) {
-        return match refusal.status.as_u16() {
-            _ if was_retried(&error) => transient(format!("{what} keeps failing ({refusal})")),
-            _ if refusal.code == Refusal::NO_BUCKET => {
-                permanent(format!("{what} failed: the bucket does not exist"))
-            }
-            301 => permanent(format!(
-                "{what} failed: the bucket is in another region; set 's3.region' or AWS_REGION"
-            )),
-            401 | 403 => denied(format!(
-                "{what} was denied ({refusal}); check the keys and the bucket's policy"
-            )),
-            _ => permanent(format!("{what} was refused ({refusal})")),
-        };
+impl Service {
+    fn denied(self, message: String) -> Error {
+        let source = Box::new(io::Error::new(io::ErrorKind::PermissionDenied, message));
+        Error::Generic { store: self.name(), source }
     }
-    match error {
-        Error::Generic { source, .. } => transient(format!("{what} failed: {}", reason(&*source))),
-        Error::NotFound { path, .. } => {
-            Error::NotFound { path: format!("s3://{bucket}/{path}"), source: "no such key".into() }
+
+    /// Returns an error that no retry resolves, so that a job fails instead of restarting.
+    pub(super) fn permanent(self, message: String) -> Error {
+        let source = Box::new(io::Error::new(io::ErrorKind::InvalidInput, message));
+        Error::Generic { store: self.name(), source }
+    }
+
+    /// Returns an error after which a job restarts.
+    pub(super) fn transient(self, message: String) -> Error {
+        Error::Generic { store: self.name(), source: message.into() }
+    }
+
+    /// Words a client's error. `action` is a verb phrase such as `read 'a/b'`. The errors that callers
+    /// match, such as `NotFound`, keep their variants.
+    pub(super) fn describe(self, bucket: &str, action: &str, error: Error) -> Error {
+        let (noun, scheme) = (self.noun(), self.scheme());
+        let what = format!("the request to {action} in {noun} '{bucket}'");
+        if let Some(refusal) = Refusal::of(&error) {
+            return match refusal.status.as_u16() {
+                _ if was_retried(&error) => {
+                    self.transient(format!("{what} keeps failing ({refusal})"))
+                }
+                _ if refusal.lacks_bucket() => {
+                    self.permanent(format!("{what} failed: the {noun} does not exist"))
+                }
+                301 if self == Self::S3 => self.permanent(format!(
+                    "{what} failed: the bucket is in another region; set 's3.region' or AWS_REGION"
+                )),
+                401 | 403 => self.denied(format!(
+                    "{what} was denied ({refusal}); check the keys and the {noun}'s policy"
+                )),
+                _ => self.permanent(format!("{what} was refused ({refusal})")),
+            };
         }
-        Error::AlreadyExists { path, .. } => {
-            let source = format!("file s3://{bucket}/{path} already exists").into();
-            Error::AlreadyExists { path, source }
+        match error {
+            Error::Generic { source, .. } => {
+                self.transient(format!("{what} failed: {}", reason(&*source)))
+            }
+            Error::NotFound { path, .. } => Error::NotFound {
+                path: format!("{scheme}://{bucket}/{path}"),
+                source: "no such key".into(),
+            },
+            Error::AlreadyExists { path, .. } => {
+                let source = format!("file {scheme}://{bucket}/{path} already exists").into();
+                Error::AlreadyExists { path, source }
+            }
+            other => other,
         }
-        other => other,
+    }
+
+    /// Returns the error for a bucket whose name or options are invalid.
+    pub(super) fn unusable(self, bucket: &str, reason: &str) -> Error {
+        self.permanent(format!("cannot use {} '{bucket}': {reason}", self.noun()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use futures::{Stream, TryStreamExt as _, stream};
 use hyper::body::Body as _;
 use object_store::client::{HttpError, HttpRequest, HttpRequestBody, HttpResponse, HttpService};
 use reqwest::{Body, Client, Method};
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -30,6 +31,13 @@ const DRAIN_BYTES_PER_SECOND: u64 = 8 << 10;
 /// The longest time that they are given.
 const DRAIN_TIMEOUT_MAX: Duration = Duration::from_mins(4);
 
+/// Owns the connections. A batch query's runtime ends with the query, and would take down pooled
+/// connections that others are using.
+pub(super) static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4));
+    Builder::new_multi_thread().worker_threads(threads).thread_name("s3").enable_all().build()
+});
+
 /// Sends a request. The body of the response may still be arriving.
 pub(super) async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError> {
     static PLAIN: SharedClient = SharedClient::new(Some(TIMEOUT));
@@ -37,7 +45,7 @@ pub(super) async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError
     if request.method() == Method::PUT && request.body().content_length() > 0 {
         return upload(request).await;
     }
-    let is_copy = request.headers().contains_key("x-amz-copy-source");
+    let is_copy = request.headers().keys().any(|name| name.as_str().ends_with("-copy-source"));
     let client = if is_copy { &COPYING } else { &PLAIN };
     HttpService::call(client.get()?, request).await.map_err(retryable)
 }

@@ -1,6 +1,6 @@
 //! Keeps odd keys from breaking a listing.
 //!
-//! A key of S3 is any text, but `object_store` fails a whole listing if one key has an empty
+//! A key is any text, but `object_store` fails a whole listing if one key has an empty
 //! segment, a segment `.` or `..`, or a control character. Such an object cannot be read. It is
 //! listed under a *stand-in*: a hidden name that encodes the key, so that callers can report it.
 
@@ -31,23 +31,30 @@ pub fn unreadable_path(path: &str) -> Option<String> {
 
 /// Rewrites the XML of a listing: it removes directory markers, and gives stand-ins to odd keys.
 pub(super) fn clean_listing(listing: &str) -> String {
+    let [object_tag, key_tag, size_tag, directory_tag, prefix_tag] =
+        if listing.contains("<EnumerationResults") {
+            // These are Azure's names.
+            ["Blob", "Name", "Content-Length", "BlobPrefix", "Name"]
+        } else {
+            ["Contents", "Key", "Size", "CommonPrefixes", "Prefix"]
+        };
     // The parser would take these characters for line breaks, as XML 1.1 does.
     let listing = listing.replace('\u{85}', "&#x85;").replace('\u{2028}', "&#x2028;");
-    let listing = rewrite(&listing, "Contents", |object| {
-        let text = element(object, "Key");
+    let listing = rewrite(&listing, object_tag, |object| {
+        let text = element(object, key_tag);
         let key = decode(text);
-        let is_empty = element(object, "Size") == "0";
+        let is_empty = element(object, size_tag) == "0";
         if key.ends_with('/') || (is_empty && key.ends_with(FOLDER_SUFFIX)) {
             return None;
         }
         let Some(start) = first_odd_segment(&key) else { return Some(object.into()) };
         let (directory, rest) = key.split_at(start);
         let rest = utf8_percent_encode(rest, NON_ALPHANUMERIC);
-        let stand_in = format!("<Key>{}{STAND_IN}{rest}<", escape(directory));
-        (!is_empty).then(|| object.replacen(&format!("<Key>{text}<"), &stand_in, 1).into())
+        let stand_in = format!("<{key_tag}>{}{STAND_IN}{rest}<", escape(directory));
+        (!is_empty).then(|| object.replacen(&format!("<{key_tag}>{text}<"), &stand_in, 1).into())
     });
-    rewrite(&listing, "CommonPrefixes", |entry| {
-        let prefix = decode(element(entry, "Prefix"));
+    rewrite(&listing, directory_tag, |entry| {
+        let prefix = decode(element(entry, prefix_tag));
         let directory = prefix.strip_suffix('/').unwrap_or(&prefix);
         first_odd_segment(directory).is_none().then_some(entry.into())
     })

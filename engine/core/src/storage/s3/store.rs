@@ -10,18 +10,17 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{
     CopyMode, CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, ObjectStoreExt as _, PutMultipartOptions, PutOptions, PutPayload, PutResult,
-    Result,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
-use super::access::{Access, Options, References};
 use super::bucket::{Bucket, is_probe};
-use super::failure::{permanent, transient};
+use super::given::Options;
 use super::keys::{UNREADABLE, unreadable_path};
-use super::resolver::Resolver;
+use super::resolver::{References, Resolver};
+use super::service::Service;
 use crate::ErrorKind;
 
-/// The first segment of the paths of a qualified store. `Path::from("s3://bucket/key")` has it.
+/// The first segment of a qualified path on S3. `Path::from("s3://bucket/key")` has it.
 pub const QUALIFIER: &str = "s3:";
 /// How many objects are deleted at once.
 const DELETES_AT_ONCE: usize = 16;
@@ -32,7 +31,10 @@ const DELETES_AT_ONCE: usize = 16;
 /// A rename is a copy and a deletion. There are no conditional copies.
 #[derive(Clone)]
 pub struct S3Store {
-    resolver: Arc<Resolver>,
+    /// One for each service.
+    resolvers: [Arc<Resolver>; 3],
+    /// The service of the paths that are not qualified.
+    service: Service,
     is_qualified: bool,
 }
 
@@ -45,12 +47,22 @@ struct Place {
 }
 
 impl S3Store {
-    pub(in crate::storage) fn new(options: Options, references: Box<dyn References>) -> Self {
-        Self { resolver: Arc::new(Resolver::new(options, references)), is_qualified: false }
+    pub(in crate::storage) fn new(options: &Options, references: Arc<dyn References>) -> Self {
+        let resolvers = Service::ALL
+            .map(move |service| Arc::new(Resolver::new(service, options, Arc::clone(&references))));
+        Self { resolvers, service: Service::S3, is_qualified: false }
     }
 
-    /// Returns the store with paths of the form `s3:/bucket/key`, which can be told from the paths
-    /// of other stores.
+    pub(in crate::storage) fn on(self, service: Service) -> Self {
+        Self { service, ..self }
+    }
+
+    pub(super) fn resolver(&self, service: Service) -> &Arc<Resolver> {
+        &self.resolvers[service as usize]
+    }
+
+    /// Returns the store with paths of the form `s3:/bucket/key` or `gs:/bucket/key`, which can be
+    /// told from the paths of other stores.
     #[must_use]
     pub fn qualified(self) -> Self {
         Self { is_qualified: true, ..self }
@@ -65,11 +77,18 @@ impl S3Store {
         place.bucket.writer(&place.key).await.map(drop)
     }
 
-    async fn access(&self, bucket: &str) -> Result<Access> {
-        self.resolver.access().await.map_err(|error| {
-            let message = format!("cannot use bucket '{bucket}': {error}");
-            if error.kind() == ErrorKind::Invalid { permanent(message) } else { transient(message) }
-        })
+    fn service_of(&self, path: &Path) -> Service {
+        Service::of_path(path).filter(|_| self.is_qualified).unwrap_or(self.service)
+    }
+
+    async fn bucket(&self, service: Service, name: &str) -> Result<Arc<Bucket>> {
+        service.check_bucket(name).map_err(|message| service.permanent(message))?;
+        let resolver = self.resolver(service);
+        let access = resolver.access().await.map_err(|error| match error.kind() {
+            ErrorKind::Invalid => service.unusable(name, &error.to_string()),
+            _ => service.transient(format!("cannot use {} '{name}': {error}", service.noun())),
+        })?;
+        Bucket::open(&access, resolver, name)
     }
 
     /// Returns the number of segments before a path's key.
@@ -83,7 +102,7 @@ impl S3Store {
         else {
             return Ok(None);
         };
-        let bucket = Bucket::open(self.access(name).await?, &self.resolver, name)?;
+        let bucket = self.bucket(self.service_of(path), name).await?;
         let root = path.parts().take(self.depth()).collect();
         Ok(Some(Place { bucket, root, key: path.parts().skip(self.depth()).collect() }))
     }
@@ -91,7 +110,8 @@ impl S3Store {
     /// Splits the path of an object.
     async fn object(&self, path: &Path) -> Result<Place> {
         let place = self.place(path).await?.filter(|place| !place.key.is_root());
-        place.ok_or_else(|| permanent("an S3 path has the form s3://bucket/key".to_owned()))
+        let service = self.service_of(path);
+        place.ok_or_else(|| service.permanent(service.form().to_owned()))
     }
 
     fn list_after(
@@ -106,7 +126,8 @@ impl S3Store {
             };
             let start: Option<Path> =
                 offset.as_ref().and_then(|it| Some(it.prefix_match(&root)?.collect()));
-            let objects = match start {
+            // Not every version of Azure's service can start at a key.
+            let objects = match start.filter(|_| bucket.service != Service::Azure) {
                 Some(start) => bucket.client.list_with_offset(Some(&key), &start),
                 None => bucket.client.list(Some(&key)),
             };
@@ -144,7 +165,7 @@ impl fmt::Debug for S3Store {
 
 impl fmt::Display for S3Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("S3")
+        f.write_str(self.service.name())
     }
 }
 
@@ -176,8 +197,8 @@ impl ObjectStore for S3Store {
         }
         let Place { bucket, root, key } = self.object(location).await?;
         if let Some(real) = unreadable_path(key.as_ref()) {
-            let action = format!("read '{}' in bucket '{}'", real.escape_debug(), bucket.name);
-            return Err(permanent(format!("cannot {action}: {UNREADABLE}")));
+            let action = format!("read '{}' in {bucket}", real.escape_debug());
+            return Err(bucket.service.permanent(format!("cannot {action}: {UNREADABLE}")));
         }
         let found = bucket.get(&key, options).await?;
         Ok(GetResult { meta: below(&root, found.meta), ..found })
@@ -193,8 +214,7 @@ impl ObjectStore for S3Store {
             async move {
                 let location = location?;
                 let Place { bucket, key, .. } = store.object(&location).await?;
-                let deleted = bucket.client.delete(&key).await;
-                deleted.map(|()| location).map_err(|error| bucket.failed("delete", &key, error))
+                bucket.delete(&key).await.map(|()| location)
             }
         };
         locations.map(delete).buffered(DELETES_AT_ONCE).boxed()
@@ -230,7 +250,7 @@ impl ObjectStore for S3Store {
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
         let (from, to) = (self.object(from).await?, self.object(to).await?);
         if from.root != to.root || matches!(options.mode, CopyMode::Create) {
-            let source = "S3 cannot copy conditionally or between buckets".into();
+            let source = "objects cannot be copied conditionally or between buckets".into();
             return Err(Error::NotSupported { source });
         }
         to.bucket.copy(&from.key, &to.key).await

@@ -3,39 +3,46 @@
 //! `object_store` repeats a request only if it knows that this is safe. [`super::bucket`] makes
 //! every request safe to repeat, so here all failures but a [`Refusal`] become retryable.
 
-use std::sync::{Arc, LazyLock};
-use std::{fmt, io};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use object_store::ClientOptions;
-use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use reqwest::header::{AUTHORIZATION, HeaderValue, RANGE};
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+use reqwest::header::{HeaderValue, RANGE};
 use reqwest::{Method, StatusCode};
-use tokio::runtime::{Builder, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::access::{Access, Role};
 use super::failure::{Refusal, fatal, retryable};
-use super::http;
+use super::http::{self, RUNTIME};
 use super::keys::{clean_listing, element};
 use super::resolver::Resolver;
+use super::service::Service;
 
-/// Owns the connections. A batch query's runtime ends with the query, and would take down pooled
-/// connections that others are using.
-pub(super) static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
-    let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4));
-    Builder::new_multi_thread().worker_threads(threads).thread_name("s3").enable_all().build()
-});
+/// About half a minute of retries, or two minutes if the requests time out.
+pub(super) const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(50),
+        max_backoff: Duration::from_secs(3),
+        base: 3.0,
+    },
+    max_retries: 20,
+    retry_timeout: Duration::from_mins(2),
+};
 
-/// Sends the requests of one store.
+/// Sends the requests of one store to one bucket.
 #[derive(Clone)]
 pub(super) struct Transport {
     pub(super) resolver: Arc<Resolver>,
-    /// Provides the credentials of the node's role, if they are used.
-    pub(super) role: Option<AwsCredentialProvider>,
+    /// The access with which the bucket was opened. It is used while the secrets cannot be read.
+    pub(super) access: Access,
+    pub(super) bucket: String,
+    pub(super) role: Role,
 }
 
 impl fmt::Debug for Transport {
@@ -69,15 +76,31 @@ impl HttpService for Transport {
 }
 
 impl Transport {
-    async fn attempt(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let runtime = RUNTIME.as_ref().map_err(|error| fatal(error.to_string()))?;
-        self.sign(&mut request).await;
-        let task = AbortOnDropHandle::new(runtime.spawn(exchange(request)));
-        let outcome = task.await.map_err(retryable)?;
-        if outcome.as_ref().is_err_and(|error| Refusal::of(error).is_some_and(Refusal::is_expiry)) {
+    /// Sends a request. After a denial it reads the secrets again, and tries them if they have changed.
+    async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let access = self.resolver.access().await.unwrap_or_else(|_| self.access.clone());
+        let outcome = self.send(request.clone(), &access).await;
+        if outcome.as_ref().is_err_and(|error| Refusal::of(error).is_some_and(Refusal::blames_keys))
+        {
             self.resolver.forget().await;
+            if let Ok(renewed) = self.resolver.access().await
+                && renewed != access
+            {
+                return self.send(request, &renewed).await;
+            }
         }
         outcome
+    }
+
+    async fn send(
+        &self,
+        mut request: HttpRequest,
+        access: &Access,
+    ) -> Result<HttpResponse, HttpError> {
+        let runtime = RUNTIME.as_ref().map_err(|error| fatal(error.to_string()))?;
+        access.sign(&mut request, &self.bucket, &self.role).await?;
+        let task = AbortOnDropHandle::new(runtime.spawn(exchange(self.resolver.service, request)));
+        task.await.map_err(retryable)?
     }
 
     /// Finds out why a HEAD request was refused, by asking for the object's first byte. The response
@@ -96,28 +119,13 @@ impl Transport {
             Err(retryable(refusal))
         }
     }
-
-    /// Replaces a request's signature, which `object_store` makes only once for all attempts, with
-    /// one by the current keys. The old one stays if they cannot be read now.
-    async fn sign(&self, request: &mut HttpRequest) {
-        let digest = request.headers().get("x-amz-content-sha256");
-        let Some(digest) = digest.and_then(|digest| hex::decode(digest).ok()) else { return };
-        let Ok(access) = self.resolver.access().await else { return };
-        let keys = match &self.role {
-            Some(role) => role.get_credential().await.ok(),
-            None => access.keys().map(Arc::new),
-        };
-        let Some(keys) = keys else { return };
-        request.headers_mut().remove(AUTHORIZATION);
-        request.headers_mut().remove("x-amz-security-token");
-        AwsAuthorizer::new(&keys, "s3", access.region()).authorize(request, Some(&digest));
-    }
 }
 
 /// Sends a request. The content of an object is streamed. Any other body is read here, so that its
 /// loss is retried too.
-async fn exchange(request: HttpRequest) -> Result<HttpResponse, HttpError> {
-    let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type="));
+async fn exchange(service: Service, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    let query = request.uri().query().unwrap_or("");
+    let is_listing = query.split('&').any(|pair| ["list-type=2", "comp=list"].contains(&pair));
     let reads_object = [Method::GET, Method::HEAD].contains(request.method()) && !is_listing;
     let response = http::send(request).await?;
     if reads_object && response.status().is_success() {
@@ -126,24 +134,31 @@ async fn exchange(request: HttpRequest) -> Result<HttpResponse, HttpError> {
     let (head, body) = response.into_parts();
     let body = body.bytes().await.map_err(retryable)?;
     let text = String::from_utf8_lossy(&body);
-    check(head.status, &text)?;
+    check(service, head.status, &text)?;
     let body = if is_listing { Bytes::from(clean_listing(&text)) } else { body.clone() };
     Ok(HttpResponse::from_parts(head, body.into()))
 }
 
 /// Fails for the responses that `object_store` would misjudge. A copy, a deletion or the completion
 /// of an upload can fail with status 200.
-fn check(status: StatusCode, body: &str) -> Result<(), HttpError> {
+fn check(service: Service, status: StatusCode, body: &str) -> Result<(), HttpError> {
     let error = body.split_once("<Error").map_or("", |(_, error)| error);
     let code = element(error, "Code");
-    let refusal =
-        Refusal { status, code: code.to_owned(), message: element(error, "Message").to_owned() };
+    // Azure adds lines with the id and the time of the request.
+    let message = element(error, "Message").lines().next().unwrap_or("").to_owned();
+    let refusal = Refusal { status, code: code.to_owned(), message };
     if refusal.is_transient() {
         return Err(retryable(refusal));
     }
     let is_refused = match status.as_u16() {
         200 => !["", "NoSuchKey"].contains(&code),
-        404 => code == Refusal::NO_BUCKET,
+        // Azure answers so to an anonymous request for a private container.
+        404 if code == "ResourceNotFound" => true,
+        404 => refusal.lacks_bucket(),
+        // Azure uses these statuses for leases, archived blobs and policies too.
+        409 | 412 if service == Service::Azure => {
+            !["", "BlobAlreadyExists", "ConditionNotMet"].contains(&code)
+        }
         301 | 400..=403 | 405 | 501 => true,
         _ => false,
     };
@@ -156,7 +171,9 @@ mod tests {
 
     fn kind(status: u16, code: &str) -> Option<HttpErrorKind> {
         let body = format!("<Error><Code>{code}</Code></Error>");
-        check(StatusCode::from_u16(status).unwrap(), &body).err().map(|error| error.kind())
+        check(Service::S3, StatusCode::from_u16(status).unwrap(), &body)
+            .err()
+            .map(|error| error.kind())
     }
 
     #[test]
