@@ -7,6 +7,7 @@ const CONNECTORS: &[&dyn Connector] = &[
     &rainstorm_kafka::Kafka,
     #[cfg(feature = "kafka")]
     &rainstorm_kafka::UpsertKafka,
+    &rainstorm_iceberg::Iceberg,
     &rainstorm_mysql::MysqlCdc,
     &rainstorm_postgres::Jdbc,
     &rainstorm_postgres::PostgresCdc,

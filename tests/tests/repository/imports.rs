@@ -24,6 +24,7 @@ const CRATES: &[&str] = &[
     "engine/connectors/kafka/native",
     "engine/connectors/kafka",
     "engine/connectors/mysql",
+    "engine/connectors/iceberg",
     "engine/connectors/postgres",
     "engine/connectors/filesystem",
     "engine/connectors/builtin",

@@ -1,0 +1,155 @@
+//! The declaration of the connector.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use datafusion::logical_expr::Expr;
+use futures::FutureExt as _;
+use rainstorm_core::Result;
+use rainstorm_core::connector::inference::{ColumnLookup, TableCatalog, TableVersion};
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
+    TableOptions,
+};
+use rainstorm_core::graph::{SinkSpec, SourceSpec};
+use rainstorm_core::option::{OptionResult, OptionSpec, Options};
+use rainstorm_formats::is_comparison;
+
+use crate::options::{
+    APPEND_ONLY, AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, MONITOR_INTERVAL, NAME,
+    OPTIONS, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG, URI, Values, WAREHOUSE,
+};
+use crate::{listing, options, sink, source};
+
+/// The connector `iceberg`.
+#[derive(Debug)]
+pub struct Iceberg;
+
+inventory::submit!(ColumnLookup {
+    connectors: &[NAME],
+    applies: |_| true,
+    infer: |options, context| async move { listing::describe(&options, &context).await }.boxed(),
+});
+
+impl Connector for Iceberg {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        &OPTIONS
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        let bounded = Capabilities::of_source(self, table)?.bounded;
+        let only_inserts = bounded || Options::new(&table.options).boolean(&APPEND_ONLY)?;
+        let source = if only_inserts { SourceMode::Insert } else { SourceMode::Changelog };
+        Ok(Capabilities { source: Some(source), sink: Some(SinkMode::Upsert), bounded })
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        source::create(spec, context)
+    }
+
+    fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+        sink::create(spec, context)
+    }
+
+    fn catalog(&self) -> Option<&dyn TableCatalog> {
+        Some(self)
+    }
+
+    fn directory_option(&self, options: &Values) -> Option<&'static str> {
+        // The warehouse of a REST catalog is a name.
+        let kind = options.get(CATALOG_TYPE.key);
+        let is_rest =
+            kind.map_or(options.contains_key(URI.key), |it| it.trim().eq_ignore_ascii_case("rest"));
+        (!is_rest).then_some(WAREHOUSE.key)
+    }
+
+    fn commit_interval(&self, values: &Values) -> Option<Duration> {
+        options::commit_interval(values).ok()
+    }
+
+    fn overlap(&self, one: &Values, other: &Values) -> bool {
+        let place = |values: &Values| {
+            [URI, WAREHOUSE, DATABASE, TABLE].map(|option| {
+                let value = values.get(option.key).map(String::as_str).or(option.default);
+                value.map(|value| value.trim_end_matches('/').to_owned())
+            })
+        };
+        place(one) == place(other)
+    }
+
+    fn records_positions(&self) -> bool {
+        true
+    }
+
+    fn identifies_data(&self, key: &str) -> bool {
+        let options = [WAREHOUSE, DATABASE, TABLE, BRANCH, TAG, SNAPSHOT_ID, AS_OF, STREAMING];
+        options.iter().any(|option| option.matches(key))
+    }
+
+    fn is_for_connection(&self, key: &str) -> bool {
+        ![WAREHOUSE.key, CATALOG_TYPE.key].contains(&key)
+            && CATALOG_OPTIONS.iter().any(|option| option.matches(key))
+    }
+
+    fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
+        // A stream needs all its rows to advance the watermark.
+        Options::new(&table.options).boolean(&STREAMING).is_ok_and(|is_stream| !is_stream)
+            && !filter.column_refs().is_empty()
+            && is_comparison(filter, &table.table_schema)
+    }
+
+    fn prefers_batch_mode(&self) -> bool {
+        true
+    }
+}
+
+#[async_trait]
+impl TableCatalog for Iceberg {
+    fn check(&self, values: &Values) -> OptionResult<()> {
+        options::check_catalog(values)
+    }
+
+    fn has_address(&self, options: &Values) -> bool {
+        options.contains_key(URI.key) || options.contains_key(WAREHOUSE.key)
+    }
+
+    fn version_option(&self, version: TableVersion) -> (&'static str, String) {
+        match version {
+            TableVersion::Time(ms) => (AS_OF.key, ms.to_string()),
+            TableVersion::Id(id) => (SNAPSHOT_ID.key, id),
+            TableVersion::Tag(tag) => (TAG.key, tag),
+        }
+    }
+
+    fn follow(&self, values: &mut Values, interval: Duration) {
+        if !options::is_pinned(values) {
+            values.entry(STREAMING.key.to_owned()).or_insert_with(|| "true".to_owned());
+            let interval = format!("{} ms", interval.as_millis());
+            values.entry(MONITOR_INTERVAL.key.to_owned()).or_insert(interval);
+        }
+    }
+
+    fn replace_rows(&self, options: &mut Values) {
+        options.insert(REPLACE_ROWS.key.to_owned(), "true".to_owned());
+    }
+
+    async fn list(
+        &self,
+        options: &Values,
+        database: Option<&str>,
+        context: &ConnectorContext,
+    ) -> Result<Vec<String>> {
+        match database {
+            Some(database) => listing::tables(options, database, context).await,
+            None => listing::namespaces(options, context).await,
+        }
+    }
+
+    async fn create(&self, table: &TableOptions, context: &ConnectorContext) -> Result<bool> {
+        listing::create(table, context).await
+    }
+}

@@ -1,0 +1,138 @@
+//! Access to the files of one table, by the URLs that its metadata has.
+
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_core::storage::{Storage, is_system_path};
+use rainstorm_core::{Error, Result};
+
+/// How many files are read, written or deleted at a time.
+pub(crate) const CONCURRENCY: usize = 8;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Files {
+    storage: Storage,
+    /// Where the table is.
+    location: String,
+    /// The location in its metadata, if the table has been moved or copied from there.
+    pub(crate) moved_from: Option<String>,
+}
+
+/// Reports a malformed file.
+pub(crate) fn damaged(url: &str, reason: impl Display) -> Error {
+    Error::unreadable(format_args!("'{url}'"), reason)
+}
+
+/// Gives one spelling to the URLs that engines write differently.
+pub(crate) fn normalized(url: &str) -> String {
+    let url = url.trim_end_matches('/');
+    match url.split_once(':') {
+        _ if url.starts_with('/') => format!("file://{url}"),
+        Some((scheme @ ("file" | "sdfs"), path)) => {
+            format!("{scheme}:///{}", path.trim_start_matches('/'))
+        }
+        Some(("s3a" | "s3n", path)) => format!("s3:{path}"),
+        _ => url.to_owned(),
+    }
+}
+
+/// Returns the rest of a URL that is in a directory, with its leading slash.
+fn below<'a>(url: &'a str, directory: &str) -> Option<&'a str> {
+    url.strip_prefix(directory).filter(|rest| rest.starts_with('/'))
+}
+
+impl Files {
+    /// `recorded` is the location that the table's metadata names.
+    pub(crate) fn new(storage: &Storage, location: &str, recorded: &str) -> Self {
+        let location = normalized(location);
+        let moved_from = Some(normalized(recorded)).filter(|recorded| *recorded != location);
+        Self { storage: storage.clone(), location, moved_from }
+    }
+
+    /// Returns whether a file is in a directory.
+    pub(crate) fn is_within(url: &str, directory: &str) -> bool {
+        below(&normalized(url), &normalized(directory)).is_some()
+    }
+
+    pub(crate) fn resolve(&self, url: &str) -> Result<(Arc<dyn ObjectStore>, Path)> {
+        let mut url = normalized(url);
+        if let Some(rest) = self.moved_from.as_ref().and_then(|old| below(&url, old)) {
+            url = format!("{}{rest}", self.location);
+        }
+        let (store, path) = self.storage.resolve(&url)?;
+        // Whoever can write a remote table must not get at the files of the nodes.
+        let is_foreign =
+            |scheme: &&str| url.starts_with(scheme) && !self.location.starts_with(scheme);
+        let is_system = url.starts_with("sdfs:") && is_system_path(&path);
+        if is_system || ["file:", "sdfs:"].iter().any(is_foreign) {
+            let location = &self.location;
+            return Err(Error::Invalid(format!(
+                "a table at '{location}' cannot have the file '{url}'"
+            )));
+        }
+        Ok((store, path))
+    }
+
+    /// Returns the content of a file, or `None` if it does not exist.
+    pub(crate) async fn find(&self, url: &str) -> Result<Option<Bytes>> {
+        let (store, path) = self.resolve(url)?;
+        match async { store.get(&path).await?.bytes().await }.await {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            read => read.map(Some).map_err(|error| Error::storage(format!("read '{url}'"), error)),
+        }
+    }
+
+    pub(crate) async fn read(&self, url: &str) -> Result<Bytes> {
+        self.find(url).await?.ok_or_else(|| damaged(url, "the file does not exist"))
+    }
+
+    pub(crate) async fn read_range(&self, url: &str, range: Range<u64>) -> Result<Bytes> {
+        let (store, path) = self.resolve(url)?;
+        let read = store.get_range(&path, range).await;
+        read.map_err(|error| Error::storage(format!("read '{url}'"), error))
+    }
+
+    pub(crate) async fn write(&self, url: &str, content: Vec<u8>) -> Result<()> {
+        let (store, path) = self.resolve(url)?;
+        let written = store.put(&path, content.into()).await;
+        written.map(drop).map_err(|error| Error::storage(format!("write '{url}'"), error))
+    }
+
+    /// Deletes the files that still exist.
+    pub(crate) async fn delete(&self, urls: Vec<String>) -> Result<()> {
+        let delete = |url: String| async move {
+            let (store, path) = self.resolve(&url)?;
+            match store.delete(&path).await {
+                Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+                Err(error) => Err(Error::storage(format!("delete '{url}'"), error)),
+            }
+        };
+        stream::iter(urls).map(delete).buffer_unordered(CONCURRENCY).try_collect().await
+    }
+
+    /// Lists the names of a directory's files that begin with a prefix.
+    pub(crate) async fn list(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
+        let (store, path) = self.resolve(directory)?;
+        let listed = store.list_with_offset(Some(&path), &path.clone().join(prefix));
+        let listed: Result<Vec<_>, _> = listed.map_ok(|file| file.location).try_collect().await;
+        let listed =
+            listed.map_err(|error| Error::storage(format!("list '{directory}'"), error))?;
+        let own = listed.iter().filter(|file| file.parent().as_ref() == Some(&path));
+        let names = own.filter_map(Path::filename).filter(|name| name.starts_with(prefix));
+        Ok(names.map(str::to_owned).collect())
+    }
+
+    /// Lists the names of the directories in a directory.
+    pub(crate) async fn list_directories(&self, directory: &str) -> Result<Vec<String>> {
+        let (store, path) = self.resolve(directory)?;
+        let listed = store.list_with_delimiter(Some(&path)).await;
+        let listed =
+            listed.map_err(|error| Error::storage(format!("list '{directory}'"), error))?;
+        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+}

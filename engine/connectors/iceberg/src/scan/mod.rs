@@ -1,0 +1,7 @@
+//! Reads snapshots: [`plan`] finds the files, [`deletes`] their deleted rows, and [`reader`] the rest.
+
+pub(crate) mod deletes;
+pub(crate) mod plan;
+mod projection;
+pub(crate) mod pruning;
+pub(crate) mod reader;
