@@ -171,6 +171,13 @@ pub enum PipelineStep {
     SetHistory(Arc<Definition>, Duration),
     /// Does nothing. The master checks the new function before the script begins.
     CheckPython(Arc<rainstorm_core::python::PythonFunction>),
+    /// Creates a table in an external catalog.
+    CreateExternal {
+        /// The table.
+        table: Arc<TableDefinition>,
+        /// IF NOT EXISTS.
+        if_not_exists: bool,
+    },
     /// SHOW HISTORY.
     ShowHistory(Arc<Definition>),
     /// Waits until a shared source has acted on the catalog.

@@ -99,7 +99,12 @@ pub(crate) fn show(
             let names: BTreeSet<_> = session.functions().map(|it| it.name.clone()).collect();
             text_rows(["name"], names.into_iter().map(|name| [name]))
         }
-        Show::Catalogs => lines("catalog name", DEFAULT_CATALOG),
+        Show::Catalogs => {
+            let tables = session.layers().flat_map(crate::catalog::Catalog::tables);
+            let external = tables.filter_map(|table| Some(table.external_catalog()?.name));
+            let names: BTreeSet<_> = external.chain([DEFAULT_CATALOG.to_owned()]).collect();
+            text_rows(["catalog name"], names.into_iter().map(|name| [name]))
+        }
         Show::Databases => {
             text_rows(["database name"], session.schema_names().into_iter().map(database))
         }

@@ -222,6 +222,25 @@ impl Timeline {
         Ok(ViewJob { attachment: Arc::new(attachment), ticks })
     }
 
+    /// Gives a view a tick before its period ends, even if no input has changed.
+    #[doc(hidden)]
+    pub fn request_checkpoint(&self, url: &str) {
+        if let Ok(id) = self.with(url, |view| view.id) {
+            self.change(|shared| shared.state.schedule.request_checkpoint(id));
+        }
+    }
+
+    /// Gives the present job of a view no further ticks. Readers wait for its next job.
+    #[doc(hidden)]
+    pub fn withhold_ticks(&self, url: &str) {
+        let Ok(id) = self.with(url, |view| view.id) else { return };
+        self.change(|shared| {
+            if let Some((_, ticks)) = shared.jobs.get_mut(&id) {
+                *ticks = mpsc::unbounded_channel().0;
+            }
+        });
+    }
+
     /// Sets whether a view has failed or is suspended, so that readers do not wait for it.
     pub fn set_down(&self, url: &str, is_down: bool) {
         let is_down = is_down || self.why_broken(url).is_some();

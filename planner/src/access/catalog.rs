@@ -30,6 +30,9 @@ impl Rights<'_> {
                 // A view would read with the rights of another user.
                 self.check_is(owner)
             }
+            CatalogCommand::External(name, _) => {
+                Err(only_admins(name.span, "use external catalogs"))
+            }
             CatalogCommand::Grant(grant) => self.check_grant(&grant.on),
             CatalogCommand::CreateRole { .. } | CatalogCommand::DropRole { .. } => {
                 Err(only_admins(Span::empty(), "manage roles"))

@@ -7,6 +7,7 @@ use rainstorm_core::format::message_formats;
 use rainstorm_core::option::{OptionSpec, OptionType};
 use rainstorm_core::permissions::Permissions;
 use rainstorm_core::secret::has_reference;
+use rainstorm_core::storage::s3::Service;
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, only_admins};
@@ -44,7 +45,7 @@ const PLAIN_PROPERTIES: [&str; 22] = [
     "ssl.truststore.type",
 ];
 /// The beginnings of the options that say how a table is read, and not where from or as whom.
-const HINTS: [&str; 3] = ["scan.", "source.", "sink.parallelism"];
+const HINTS: [&str; 5] = ["monitor-interval", "streaming", "scan.", "source.", "sink.parallelism"];
 /// The beginnings of the settings that name no place and no credentials.
 const SETTINGS: [&str; 14] = [
     "execution.buffer-timeout",
@@ -80,7 +81,7 @@ pub(super) fn check_option(key: &str, value: &str, span: Span) -> Checked {
             return Ok(());
         }
         "make the nodes send HTTP requests to a host that --webhook-hosts does not list"
-    } else if key.starts_with("s3.") || key.ends_with("url") {
+    } else if Service::of_option(key).is_some() || key.ends_with("url") {
         "make the nodes send HTTP requests"
     } else if property.is_some_and(|it| !PLAIN_PROPERTIES.contains(&it)) {
         "set this property"
@@ -93,6 +94,8 @@ pub(super) fn check_option(key: &str, value: &str, span: Span) -> Checked {
         "set the options of a materialized view"
     } else if key == "connector" && named(value).is_some_and(Connector::is_system) {
         "define a system table"
+    } else if key == "connector" && named(value).is_some_and(|it| it.catalog().is_some()) {
+        "define a table whose metadata can name any file"
     } else {
         return Ok(());
     };

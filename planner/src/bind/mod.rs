@@ -395,6 +395,10 @@ impl ContextProvider for Binder<'_> {
                 let Some(table) = crate::infer::registered(name.table()) else {
                     return plan_err!("there is no table or view '{name}'");
                 };
+                if table.table_catalog().is_some() {
+                    privileges::check_external(sqlparser::tokenizer::Span::empty())
+                        .map_err(fail)?;
+                }
                 self.table_in_dialect(&table)
             }
         }

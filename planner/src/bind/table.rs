@@ -38,7 +38,18 @@ impl Binder<'_> {
         Ok(Arc::new(PlannedRelation::new(plan)))
     }
 
+    /// Decides whether a table of snapshots is followed, which a hint or a materialized view asks for.
+    fn with_snapshots(&self, table: &Arc<TableDefinition>) -> Arc<TableDefinition> {
+        let Some(catalog) = table.table_catalog() else { return Arc::clone(table) };
+        let mut table = table.with_options(&self.hint.options());
+        if let Some(interval) = self.context.session.settings.poll_interval_of_view() {
+            catalog.follow(&mut table.options, interval);
+        }
+        Arc::new(table)
+    }
+
     pub(super) fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
+        let table = self.with_snapshots(table);
         let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
         let read = Arc::new(table.for_source().map_err(fail)?);
         let lines = read.ordered_lines().map(Arc::new);

@@ -39,8 +39,13 @@ pub(super) const DROPPED: &str = "attribute dropped columns";
 pub(super) const SINK: &str = "attribute sink";
 pub(super) const SOURCE: &str = "attribute source";
 pub(super) const MIRROR: &str = "attribute mirror";
+/// Makes a table hold an external catalog.
+pub(super) const CATALOG: &str = "attribute catalog";
+/// The columns that a materialized view has found in the tables of external catalogs.
+pub(super) const EXTERNAL_TABLES: &str = "attribute external tables";
 /// The attributes that need version 7 of the catalog, with the statements that set them.
-const OF_PIPELINES: [(&str, &str); 7] = [
+const OF_PIPELINES: [(&str, &str); 8] = [
+    (CATALOG, "CREATE CATALOG"),
     (REPLACES, "replacing a materialized view"),
     (PREDECESSOR, "replacing a materialized view"),
     (PINS, "changing the columns of a view's input"),

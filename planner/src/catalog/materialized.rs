@@ -206,8 +206,10 @@ impl Materialization {
         let mut used = catalog.only(&self.relations, &self.functions);
         self.follow(&mut used, removals);
         used.show_to(self);
+        used.show_external_tables(view, self);
         if let Some(sink) = view.sink_target() {
             sink.prepare_inputs(self, &mut used);
+            sink.show_added(view, &mut used);
             let target = sink.table_of(view);
             let insert = format!("INSERT INTO {} {}", identifier_sql(&target.name), self.select);
             used.put_relation(Relation::Table(Arc::new(target)));

@@ -122,9 +122,9 @@ impl TableDefinition {
         self.attribute(SOURCE)
     }
 
-    /// Returns whether it holds a source or is a sink, so that it is no table to users.
+    /// Returns whether it holds a source or a catalog or is a sink, so that it is no table to users.
     pub(crate) fn is_unlisted(&self) -> bool {
-        self.options.contains_key(SOURCE) || self.is_sink()
+        self.options.contains_key(SOURCE) || self.holds_catalog() || self.is_sink()
     }
 
     /// Returns the table that it mirrors, if it belongs to a source.

@@ -5,6 +5,7 @@ mod changes;
 mod dependencies;
 mod directories;
 mod entries;
+mod external;
 mod grants;
 mod inherited;
 mod layout;
@@ -18,6 +19,7 @@ mod sinks;
 mod source;
 mod system;
 mod versions;
+mod widening;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +45,9 @@ pub(crate) use self::attributes::{has_pipeline_attribute, is_attribute, is_const
 pub use self::changes::Difference;
 pub use self::changes::{Change, Namespace};
 pub(crate) use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
+#[doc(hidden)]
+pub use self::external::ExternalCatalog;
+pub(crate) use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalTables};
 pub(crate) use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;

@@ -6,23 +6,34 @@ use std::sync::Arc;
 use rainstorm_core::connector::{Connector, named};
 use serde::{Deserialize, Serialize};
 
-use super::attributes::SINK;
-use super::{Catalog, Materialization, Relation, TableDefinition};
+use super::attributes::{SINK, VISIBLE};
+use super::{Catalog, Column, Materialization, Relation, TableDefinition, undeclared};
+use crate::parse::type_from_text;
 
 /// What the name of the external table begins with, in the definitions of a sink's job.
 pub(super) const TARGET: &str = "sink ";
 
 /// The external table of a sink. Its columns are those of the sink.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[allow(clippy::struct_excessive_bools, reason = "the fields are a stored format")]
 pub(crate) struct SinkTarget {
     pub(crate) connector: String,
     pub(crate) options: BTreeMap<String, String>,
     pub(crate) key: Vec<String>,
     /// Whether the statement has named the key.
     pub(crate) is_key_declared: bool,
+    /// Whether the columns of the key are NOT NULL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_key_required: bool,
     /// Whether the table takes retractions. The job then expects them from every input.
     pub(crate) takes_changes: bool,
+    /// The names and types of the columns that it has [gained](super::widening), after those of the sink.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) added: Vec<(String, String)>,
+    /// Whether a new build replaces the rows that the earlier ones have written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) replaces_rows: bool,
 }
 
 impl TableDefinition {
@@ -61,6 +72,14 @@ impl TableDefinition {
         self.sink_connector().and_then(|name| named(&name)).is_some_and(Connector::notifies)
     }
 
+    /// Returns whether it is a sink whose connector has a [catalog](Connector::catalog).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_sink_into_catalog(&self) -> bool {
+        let connector = self.sink_connector().and_then(|name| named(&name));
+        connector.is_some_and(|it| it.catalog().is_some())
+    }
+
     pub(crate) fn sink_target(&self) -> Option<SinkTarget> {
         self.attribute(SINK)
     }
@@ -88,8 +107,30 @@ impl SinkTarget {
             comment: None,
             ..sink.clone()
         };
-        table.columns.iter_mut().for_each(|column| column.nullable = true);
+        table.columns.iter_mut().for_each(|column| {
+            column.nullable = !(self.is_key_required && self.key.contains(&column.name));
+        });
+        table.columns.extend(self.added.iter().filter_map(|(name, declared)| {
+            Some(Column {
+                declared: declared.clone(),
+                ..undeclared(name, type_from_text(declared)?)
+            })
+        }));
+        if let Some(catalog) = table.table_catalog().filter(|_| self.replaces_rows) {
+            catalog.replace_rows(&mut table.options);
+        }
         table
+    }
+
+    /// Lets the job of a sink see the columns that it has gained.
+    pub(super) fn show_added(&self, sink: &TableDefinition, definitions: &mut Catalog) {
+        if let Some(mut input) =
+            definitions.input_of(sink).filter(|_| !self.added.is_empty()).cloned()
+        {
+            let names: Vec<_> = self.table_of(sink).columns.into_iter().map(|it| it.name).collect();
+            Arc::make_mut(&mut input).set_attribute(VISIBLE, Some(&names));
+            definitions.put_relation(Relation::Table(input));
+        }
     }
 
     /// Makes the job expect retractions from inputs that have only had insertions so far.

@@ -79,6 +79,7 @@ impl TableDefinition {
     /// its system, or what becomes of a malformed row.
     pub(crate) fn restarts_views(&self, key: &str) -> bool {
         key == "on-error"
+            || self.holds_catalog()
             || key.ends_with(".ignore-parse-errors")
             || self.implementation().is_some_and(|it| it.is_for_connection(key))
     }
@@ -111,6 +112,8 @@ impl TableDefinition {
         wanted: &Catalog,
     ) -> Option<Catalog> {
         let (mut updated, mut has_changed) = (job.clone(), false);
+        let is_widened =
+            self.sink_target().is_some_and(|it| !it.added.is_empty() && !it.replaces_rows);
         let is_target = |table: &TableDefinition| !record.relations.contains(&table.name);
         for relation in wanted.relations() {
             let Relation::Table(later) = relation else { continue };
@@ -129,7 +132,9 @@ impl TableDefinition {
                 // It has gained a dead-letter table.
                 updated.put_relation(relation.clone());
             }
-            let Some(earlier) = earlier.filter(|_| later.managed().is_none()) else { continue };
+            let Some(earlier) = earlier.filter(|_| is_widened || later.managed().is_none()) else {
+                continue;
+            };
             let table = earlier.updated_by(later);
             if table != **earlier {
                 has_changed = true;

@@ -60,6 +60,7 @@ impl Definer<'_> {
             (query.order_by, record.select) =
                 (None, format!("SELECT * FROM ({}) AS q", record.select));
         }
+        infer::take_external();
         let recording = session.recording();
         let context = self.context(&recording);
         let (resolved, labels) = resolve_result(context, &query)?;
@@ -80,6 +81,7 @@ impl Definer<'_> {
         let unchecked = Definer { checked: false, ..*self };
         let mut table =
             unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
+        table.set_external_tables(&infer::take_external());
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
         Ok(MaterializedView::new(table, create.query_sql.clone(), record))
@@ -96,6 +98,7 @@ impl Definer<'_> {
         let mut session =
             Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
         session.catalog.show_to(record);
+        session.catalog.show_external_tables(table, record);
         let Some(Statement::Query(query)) =
             parse_script_in(text, session.settings.is_postgres())?.pop().map(|it| it.statement)
         else {

@@ -7,7 +7,9 @@ use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
 use super::like::{overwrites, template};
-use crate::catalog::{Column, ColumnKind, TableDefinition, is_constraint};
+use crate::catalog::{
+    CATALOG_NAME, CATALOG_TABLE, Column, ColumnKind, TableDefinition, is_constraint,
+};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
 use crate::infer;
@@ -44,8 +46,14 @@ impl Definer<'_> {
             let (time, expr) = watermark(context, &schema, time, expr)?;
             table.watermark = Some((time, expr.into()));
         }
-        self.set_options(&mut table, create)?;
+        self.set_options(context, &mut table, create)?;
         set_dialect(context, &mut table);
+        if self.checked && table.table_catalog().is_some() {
+            // Only such a key is recorded in the catalog, where later INSERTs find it.
+            for column in &mut table.columns {
+                column.nullable &= !table.primary_key.contains(&column.name);
+            }
+        }
         if table.physical_columns().next().is_none() {
             let message = format!("table '{}' has no physical columns", table.name);
             let code = SqlErrorCode::InvalidStatement;
@@ -74,7 +82,7 @@ impl Definer<'_> {
         infer::implied_connector(&create.options)
             .unwrap_or_default()
             .clone_into(&mut table.connector);
-        self.set_options(table, create)?;
+        self.set_options(context, table, create)?;
         set_dialect(context, table);
         if !infer::can_infer(table) {
             return infer::add_described_columns(table, &create.primary_key, create.name.span);
@@ -89,6 +97,7 @@ impl Definer<'_> {
 
     fn set_options(
         &self,
+        context: QueryContext<'_>,
         table: &mut TableDefinition,
         create: &CreateTable,
     ) -> Result<(), SqlErrors> {
@@ -103,6 +112,9 @@ impl Definer<'_> {
             } else {
                 table.options.insert(option.key.clone(), option.value.clone());
             }
+        }
+        if self.checked {
+            add_catalog_options(context, table, create)?;
         }
         // Which options are paths depends on the connector and its formats.
         for option in &create.options {
@@ -119,6 +131,30 @@ impl Definer<'_> {
         }
         Ok(())
     }
+}
+
+/// Fixes which table of an external catalog is meant, so that renaming does not change it. Without an
+/// address, the table gets the options of the catalog that it names.
+fn add_catalog_options(
+    context: QueryContext<'_>,
+    table: &mut TableDefinition,
+    create: &CreateTable,
+) -> Result<(), SqlError> {
+    let Some(kind) = table.table_catalog() else { return Ok(()) };
+    let name = table.options.get(CATALOG_NAME).filter(|_| !kind.has_address(&table.options));
+    let catalog = name.and_then(|name| context.session.external_catalog(name));
+    let catalog = catalog.filter(|catalog| catalog.connector == table.connector);
+    if let (Some(name), None) = (name, &catalog) {
+        let message = format!("there is no catalog '{name}'");
+        let error = SqlError::at(SqlErrorCode::InvalidOption, create.name.span, message);
+        return Err(error.with_help("use CREATE CATALOG, or add the options of its address"));
+    }
+    let mut options = catalog.map(|catalog| catalog.options).unwrap_or_default();
+    options
+        .insert(CATALOG_TABLE.to_owned(), context.session.catalog.split(&table.name).1.to_owned());
+    options.append(&mut table.options);
+    table.options = options;
+    Ok(())
 }
 
 /// Refuses intervals in external tables, and in keys, where `1 day` would differ from `24 hours`.

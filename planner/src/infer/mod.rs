@@ -4,13 +4,14 @@
 //! The planner reads no files. It asks the [`Inference`] that an [`InferenceScope`] has set for its
 //! thread. Without one, such a statement is an error.
 
+mod external;
 mod scope;
 mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, InferredTable};
 use rainstorm_core::connector::inference::{CONNECTOR, PRIMARY_KEY, column_lookup};
 use rainstorm_core::connector::{
     CHANGELOG_COLUMN, Connector, DIALECT, OptionSubject, capabilities,
@@ -19,11 +20,13 @@ use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::external::{external_input, external_table};
 #[doc(hidden)]
 pub use self::scope::FILTERS_ABOVE_STATE;
 pub use self::scope::{Inference, InferenceScope};
 pub(crate) use self::scope::{
-    choose, is_written_by_jobs, note_written, registered, remote_tables, rows,
+    choose, is_written_by_jobs, list_catalog, note_written, registered, remote_tables, rows,
+    take_external,
 };
 pub(crate) use self::view::with_absolute_paths;
 use crate::catalog::{Column, ColumnKind, TableDefinition};
@@ -159,7 +162,16 @@ pub(crate) fn add_described_columns(
         let names: Vec<_> = primary_key.iter().map(|name| name.value.as_str()).collect();
         request.insert(PRIMARY_KEY.to_owned(), names.join(";"));
     }
-    let mut found = scope::infer(&request).map_err(|error| error.or_at(span))?;
+    let found = scope::infer(&request).or_else(|error| external::as_written(table).ok_or(error));
+    add_found(table, found.map_err(|error| error.or_at(span))?, span)
+}
+
+/// Adds the columns, the key and the options that another system has described.
+fn add_found(
+    table: &mut TableDefinition,
+    mut found: InferredTable,
+    span: Span,
+) -> Result<(), SqlErrors> {
     if let Some(names) = found.options.remove(PRIMARY_KEY) {
         table.primary_key = names.split(';').map(str::to_owned).collect();
     }

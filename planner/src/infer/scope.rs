@@ -9,16 +9,16 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rainstorm_core::connector::DEAD_LETTER_TABLE;
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
+use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{SharedSource, TableDefinition};
+use crate::catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::check_cancelled;
 
-/// The subject of a [choice](Inference::choose) that the planner never makes itself, and its two values.
+/// The subject of a [choice](Inference::choose) that is only made for views, and its two values.
 /// Filters then stay above aggregations, or above joins too.
 #[doc(hidden)]
 pub const FILTERS_ABOVE_STATE: [&str; 3] =
@@ -62,6 +62,19 @@ pub trait Inference {
         Err(rainstorm_core::Error::Invalid("a source needs a cluster".to_owned()))
     }
 
+    /// Lists the tables of a database of an external catalog, or else its databases. It may block.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    #[doc(hidden)]
+    fn list_catalog(
+        &self,
+        _catalog: &ExternalCatalog,
+        _database: Option<&str>,
+    ) -> rainstorm_core::Result<Vec<String>> {
+        Err(cannot_list())
+    }
+
     /// Estimates the rows of a table, if that is possible. It may block.
     fn rows(&self, _table: &TableDefinition) -> Option<u64> {
         None
@@ -81,8 +94,10 @@ struct State {
     inference: Rc<dyn Inference>,
     /// The tables of the paths in FROM, by name.
     files: BTreeMap<String, Arc<TableDefinition>>,
-    /// The tables that earlier statements write, by path.
+    /// The tables that earlier statements write, by path or by their place in an external catalog.
     written: BTreeMap<String, TableDefinition>,
+    /// The tables of external catalogs that have been used since [`take_external`].
+    external: ExternalTables,
 }
 
 thread_local! {
@@ -100,8 +115,8 @@ pub struct InferenceScope {
 impl InferenceScope {
     /// Sets the inference of this thread.
     pub fn enter(inference: impl Inference + 'static) -> Self {
-        let (files, written) = Default::default();
-        let state = State { inference: Rc::new(inference), files, written };
+        let (files, written, external) = Default::default();
+        let state = State { inference: Rc::new(inference), files, written, external };
         Self { outer: STATE.replace(Some(state)), on_thread: PhantomData }
     }
 }
@@ -151,6 +166,28 @@ pub(crate) fn remote_tables(
     answer(listed).map_err(|error| SqlError { code: SqlErrorCode::InvalidStatement, ..error })
 }
 
+/// See [`Inference::list_catalog`]. The error has no position.
+pub(crate) fn list_catalog(
+    catalog: &ExternalCatalog,
+    database: Option<&str>,
+) -> Result<Vec<String>, SqlError> {
+    let inference = with_state(|state| Some(Rc::clone(&state.inference)));
+    answer(inference.ok_or_else(cannot_list).and_then(|it| it.list_catalog(catalog, database)))
+}
+
+fn cannot_list() -> rainstorm_core::Error {
+    rainstorm_core::Error::Invalid("a catalog cannot be listed here".to_owned())
+}
+
+pub(super) fn note_external(key: String, table: &InferredTable) {
+    with_state(|state| state.external.insert(key, table.clone()));
+}
+
+/// Returns the tables of external catalogs that have been used since the last call.
+pub(crate) fn take_external() -> ExternalTables {
+    with_state(|state| Some(std::mem::take(&mut state.external))).unwrap_or_default()
+}
+
 /// See [`Inference::rows`]. A connector may know them from the options alone.
 pub(crate) fn rows(table: &TableDefinition) -> Option<u64> {
     let declared = table.implementation()?.declared_rows(&table.options);
@@ -191,7 +228,9 @@ pub(crate) fn registered(name: &str) -> Option<Arc<TableDefinition>> {
 /// Records that a statement writes a table. A script is planned before it runs, so later statements
 /// take the columns of that path from the definition, and not from the files.
 pub(crate) fn note_written(table: &TableDefinition) {
-    if let Some(path) = table.options.get("path") {
+    let in_catalog =
+        table.table_catalog().and_then(|_| data_identity(&table.connector, &table.options));
+    if let Some(path) = table.options.get("path").or(in_catalog.as_ref()) {
         let path = path.trim_end_matches('/').to_owned();
         let mut table = table.clone();
         // These say how to read the table, and not how its files are written.
@@ -204,4 +243,13 @@ pub(crate) fn note_written(table: &TableDefinition) {
 /// Returns the table that an earlier statement writes to this path.
 pub(super) fn written(path: &str) -> Option<TableDefinition> {
     with_state(|state| state.written.get(path.trim_end_matches('/')).cloned())
+}
+
+/// Returns the definition with which an earlier statement writes a table of an external catalog.
+pub(super) fn written_in_catalog(table: &TableDefinition) -> Option<TableDefinition> {
+    let connector = table.table_catalog().and(table.implementation())?;
+    let is_same = |other: &&TableDefinition| {
+        other.connector == table.connector && connector.overlap(&other.options, &table.options)
+    };
+    with_state(|state| state.written.values().find(is_same).cloned())
 }

@@ -34,6 +34,8 @@ impl StatementParser<'_> {
             self.parse_create_sink(mode)
         } else if self.accept("SOURCE") {
             self.parse_create_source(mode)
+        } else if self.accept("CATALOG") {
+            self.parse_create_catalog(mode)
         } else if self.accept("SECRET") {
             self.parse_create_secret(mode)
         } else if self.accept("USER") {

@@ -16,6 +16,7 @@ impl StatementParser<'_> {
             () if self.accept("USER") => self.parse_drop_user(),
             () if self.accept("SINK") => self.parse_drop_sink(),
             () if self.accept("SOURCE") => self.parse_drop_source(),
+            () if self.accept("CATALOG") => self.parse_drop_catalog(),
             () if self.accept("ROLE") => self.parse_drop_role(),
             () if self.accept("JOB") => self.parse_drop_job(),
             () if self.accept("TOKEN") => self.parse_drop_token(),

@@ -45,6 +45,9 @@ impl StatementParser<'_> {
     /// Parses what follows SHOW, if it lists schemas, roles or privileges.
     pub(super) fn parse_catalog_listing(&mut self) -> Result<Option<Statement>, SqlError> {
         let listing = if self.accept("SCHEMAS") {
+            if self.accept("FROM") || self.accept("IN") {
+                return self.parse_databases_of().map(Some);
+            }
             Listing::Schemas
         } else if self.accept("ROLES") {
             Listing::Roles

@@ -11,6 +11,7 @@ mod depth;
 mod dialect;
 mod drop;
 mod error;
+mod external;
 mod failures;
 mod function;
 mod grant;
@@ -57,7 +58,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::parse::names::{each_name, joined};
+use crate::parse::names::{each_name, is_external, joined};
 use crate::settings::DIALECT;
 use crate::statement::{ParsedStatement, SecretCommand, Show, Statement};
 use crate::user::UserCommand;
@@ -170,6 +171,7 @@ fn parse_tokens(
         tokens.extend(tokens::in_postgres(rest));
     }
     let hints = hint::parse(source, comments)?;
+    tokens::rewrite_versions(&mut tokens);
     let as_of = subscribe::take_as_of(&mut tokens)?;
     let keeps_state = materialized::take_keep_state(&mut tokens);
     let end = if keeps_state { span_of(&tokens).end } else { span.end };
@@ -223,9 +225,16 @@ fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
 
 fn in_other_database(parts: &[Ident]) -> SqlError {
     let span = Span::union_iter(parts.iter().map(|part| part.span));
-    let message = "names in another catalog or database are not supported";
-    SqlError::at(SqlErrorCode::Unsupported, span, message)
-        .with_help("a name of three parts begins with rainstorm or default_catalog")
+    let message = "names in another catalog or database are not supported here";
+    SqlError::at(SqlErrorCode::Unsupported, span, message).with_help(
+        "SELECT, INSERT, DESCRIBE and CREATE TABLE accept catalog.database.table; alter or drop \
+         such a table with the tools of its catalog",
+    )
+}
+
+/// Joins the parts of a name that must not be in an external catalog.
+fn own_name(parts: &[Ident]) -> Result<Ident, SqlError> {
+    joined(parts).filter(|_| !is_external(parts)).ok_or_else(|| in_other_database(parts))
 }
 
 /// Statements whose first word is known but that are not supported.
@@ -291,6 +300,7 @@ impl StatementParser<'_> {
             "ALTER" if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
             "ALTER" if self.accept("SINK") => self.parse_alter_sink(),
             "ALTER" if self.accept("SOURCE") => self.parse_alter_source(),
+            "ALTER" if self.accept("CATALOG") => self.parse_alter_catalog(),
             "REFRESH" => self.parse_refresh(),
             "SUBSCRIBE" => self.parse_subscribe(),
             "STOP" => self.parse_stop_job(),
@@ -364,15 +374,13 @@ impl StatementParser<'_> {
 
     /// Parses `[[database.]schema.]name`.
     fn parse_name(&mut self) -> Result<Ident, SqlError> {
-        let parts = self.parse_parts()?;
-        joined(&parts).ok_or_else(|| in_other_database(&parts))
+        own_name(&self.parse_parts()?)
     }
 
     /// Parses `[database.]schema`.
     fn parse_schema_name(&mut self) -> Result<Ident, SqlError> {
         let mut parts = self.parse_parts()?;
-        joined(&[&parts[..], &[Ident::new("")]].concat())
-            .ok_or_else(|| in_other_database(&parts))?;
+        own_name(&[&parts[..], &[Ident::new("")]].concat())?;
         Ok(parts.swap_remove(parts.len() - 1))
     }
 

@@ -22,16 +22,21 @@ impl StatementParser<'_> {
         }
         let (mode, name) = (self.parse_if_not_exists(mode), self.parse_name()?);
         self.expect("FROM")?;
-        let (from, mut key) = (self.parse_name()?, Vec::new());
+        let (from, mut key) = (self.parse_any_name()?, Vec::new());
         if self.accept("PRIMARY") {
             self.expect("KEY")?;
             self.parser.expect_token(&Token::LParen)?;
             key = self.parser.parse_comma_separated(Parser::parse_identifier)?;
             self.parser.expect_token(&Token::RParen)?;
         }
+        let mut options = Vec::new();
+        if self.accept("PARTITIONED") {
+            self.expect("BY")?;
+            options.push(self.parse_transforms()?);
+        }
         let freshness = self.accept("FRESHNESS").then(|| self.parse_freshness()).transpose()?;
         self.expect("WITH")?;
-        let options = self.parse_options()?;
+        options.extend(self.parse_options()?);
         let create = CreateSink { name, mode, from, key, freshness, options };
         Ok(statement(PipelineCommand::CreateSink(create)))
     }

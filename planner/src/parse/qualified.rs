@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::error::{SqlError, unsupported};
 use crate::parse::names::{Place, each_name, joined};
-use crate::statement::{Statement, TableCommand, short_name};
+use crate::statement::{Statement, TableCommand};
 
 /// Joins the parts of each table's name. If columns are named as `schema.table.column`, it returns the
 /// tokens without those schemas, to be parsed again. `inner` has its [`inner_names`].
@@ -63,9 +63,9 @@ fn check_distinct(tables: &[(Ident, Place)], inner: &BTreeSet<String>) -> Result
     };
     let names = tables.iter().filter(|(_, place)| is_qualifier(*place));
     let names: Vec<_> = names.map(|(name, _)| (name.value.to_lowercase(), name.span)).collect();
-    for (name, span) in names.iter().filter(|(name, _)| inner.contains(short_name(name))) {
-        let short = short_name(name);
-        if names.iter().any(|(other, _)| other != name && short_name(other) == short) {
+    for (name, span) in names.iter().filter(|(name, _)| inner.contains(last_part(name))) {
+        let short = last_part(name);
+        if names.iter().any(|(other, _)| other != name && last_part(other) == short) {
             let message = format!(
                 "telling two tables named '{short}' apart by their schemas is not supported"
             );
@@ -86,4 +86,8 @@ fn parts_at(tokens: &[TokenWithSpan], start: usize) -> Vec<Ident> {
         }
     }
     parts
+}
+
+fn last_part(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(_, last)| last)
 }

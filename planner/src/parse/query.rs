@@ -27,7 +27,10 @@ impl StatementParser<'_> {
             self.expect("INTO")?;
         }
         self.accept("TABLE");
-        let (table, implied) = self.parse_written_table()?;
+        let (table, implied) = match self.peek_catalog(3) {
+            Some(_) => (self.parse_any_name()?, None),
+            None => self.parse_written_table()?,
+        };
         let alias =
             self.accept("AS").then(|| self.parser.parse_identifier()).transpose()?.or(implied);
         let partition = if self.accept("PARTITION") { self.parse_partition()? } else { Vec::new() };

@@ -2,9 +2,11 @@
 
 use sqlparser::keywords::Keyword;
 
-use super::StatementParser;
+use super::{StatementParser, external};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{CatalogCommand, CreateMode, Destination, Object, Statement, TableName};
+use crate::statement::{
+    CatalogCommand, CreateMode, Destination, ExternalCommand, Object, Statement, TableName,
+};
 
 impl From<CatalogCommand> for Statement {
     fn from(command: CatalogCommand) -> Self {
@@ -25,6 +27,9 @@ impl StatementParser<'_> {
             return Err(unsupported(span, "a schema cannot be temporary or replaced"));
         }
         let if_not_exists = self.parse_if_not_exists(mode).if_not_exists;
+        if let Some((catalog, name)) = self.parse_external_database()? {
+            return Ok(external::statement(catalog, ExternalCommand::CreateDatabase(name)));
+        }
         let name =
             (!self.next_is("AUTHORIZATION")).then(|| self.parse_schema_name()).transpose()?;
         let owner = self.accept("AUTHORIZATION").then(|| self.parse_grantee()).transpose()?;

@@ -3,9 +3,10 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use super::StatementParser;
+use super::names::is_own_catalog;
+use super::{StatementParser, external};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{CatalogCommand, DEFAULT_CATALOG, NameFilter, Show, Statement};
+use crate::statement::{CatalogCommand, ExternalCommand, NameFilter, Show, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {
@@ -16,6 +17,10 @@ impl StatementParser<'_> {
             return Ok(listing);
         }
         if self.accept("CREATE") {
+            if self.accept("CATALOG") {
+                let name = self.parser.parse_identifier()?;
+                return Ok(external::statement(name, ExternalCommand::ShowCreate));
+            }
             self.accept("MATERIALIZED");
             if !self.accept("TABLE") && !self.accept("VIEW") {
                 return self.unsupported_or_expected("TABLE or VIEW");
@@ -33,7 +38,7 @@ impl StatementParser<'_> {
             if !self.accept("IN") {
                 self.expect("FROM")?;
             }
-            let describe = Statement::Describe(self.parse_name()?);
+            let describe = Statement::Describe(self.parse_any_name()?);
             return self.parse_name_filter(describe);
         }
         let show = self.parse_listed()?;
@@ -43,11 +48,17 @@ impl StatementParser<'_> {
         if !matches!(show, Show::Catalogs | Show::Settings)
             && (self.accept("FROM") || self.accept("IN"))
         {
-            if show != Show::Databases {
-                let schema = self.parse_schema_name()?;
-                return self.parse_name_filter(CatalogCommand::ShowIn(show, schema).into());
+            if show == Show::Databases {
+                return self.parse_databases_of();
             }
-            self.expect_name("catalog", DEFAULT_CATALOG)?;
+            if show == Show::Tables
+                && let Some((catalog, name)) = self.parse_external_database()?
+            {
+                let tables = external::statement(catalog, ExternalCommand::List(Some(name)));
+                return self.parse_name_filter(tables);
+            }
+            let schema = self.parse_schema_name()?;
+            return self.parse_name_filter(CatalogCommand::ShowIn(show, schema).into());
         }
         self.parse_name_filter(Statement::Show(show))
     }
@@ -62,7 +73,7 @@ impl StatementParser<'_> {
             let message = format!("{word} {how} is not supported");
             return Err(unsupported(span, message));
         }
-        Ok(Statement::Describe(self.parse_name()?))
+        Ok(Statement::Describe(self.parse_any_name()?))
     }
 
     fn parse_listed(&mut self) -> Result<Show, SqlError> {
@@ -107,18 +118,14 @@ impl StatementParser<'_> {
 
     /// Parses what follows the word USE.
     pub(super) fn parse_use(&mut self) -> Result<Statement, SqlError> {
-        if self.accept("CATALOG") {
-            return self.expect_name("catalog", DEFAULT_CATALOG).map(|()| Statement::Use);
+        if !self.accept("CATALOG") {
+            return Ok(CatalogCommand::Use(self.parse_schema_name()?).into());
         }
-        Ok(CatalogCommand::Use(self.parse_schema_name()?).into())
-    }
-
-    fn expect_name(&mut self, kind: &str, only: &str) -> Result<(), SqlError> {
         let name = self.parser.parse_identifier()?;
-        if name.value.eq_ignore_ascii_case(only) {
-            return Ok(());
+        if is_own_catalog(&name) {
+            return Ok(Statement::Use);
         }
-        let message = format!("the {kind} '{}' is not supported", name.value);
-        Err(unsupported(name.span, message).with_help(format!("the only {kind} is {only}")))
+        let error = unsupported(name.span, "USE of another catalog is not supported");
+        Err(error.with_help(format!("name its tables as {}.database.table", name.value)))
     }
 }

@@ -9,11 +9,11 @@ use sqlparser::tokenizer::{Span, Token, Word};
 
 use super::tokens::is_word;
 use super::types::{parse_column_type, parse_nullable};
-use super::{RainstormDialect, StatementParser};
+use super::{RainstormDialect, StatementParser, external};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
-    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Identity, Metadata, Statement,
-    TableCommand, TableOption,
+    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, ExternalCommand, Identity, Metadata,
+    Statement, TableCommand, TableOption,
 };
 use crate::types::type_sql;
 
@@ -43,22 +43,24 @@ const SERIALS: [(&str, DataType); 6] = [
 impl StatementParser<'_> {
     pub(super) fn parse_create_table(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
         let mode = self.parse_if_not_exists(mode);
-        let name = self.parse_name()?;
+        let catalog = self.peek_catalog(3);
+        let name = self.parse_any_name()?;
         let order = self.parse_column_order()?;
         let Elements { columns, watermark, primary_key, constraints } =
             if order.is_empty() { self.parse_elements()? } else { Elements::default() };
         let comment = self.parse_comment()?;
-        let partitioned_by = if self.accept("PARTITIONED") {
+        let (mut partitioned_by, mut options) = (Vec::new(), Vec::new());
+        if self.accept("PARTITIONED") {
             self.expect("BY")?;
-            self.parse_names_in_parentheses()?
-        } else {
-            Vec::new()
-        };
-        let mut options = if self.parser.parse_keyword(Keyword::WITH) {
-            self.parse_options()?
-        } else {
-            Vec::new()
-        };
+            if self.has_transforms() {
+                options.push(self.parse_transforms()?);
+            } else {
+                partitioned_by = self.parse_names_in_parentheses()?;
+            }
+        }
+        if self.parser.parse_keyword(Keyword::WITH) {
+            options.extend(self.parse_options()?);
+        }
         let like = if self.accept("LIKE") { Some(self.parse_like(&mut options)?) } else { None };
         options.extend(constraints);
         let table = CreateTable {
@@ -72,6 +74,11 @@ impl StatementParser<'_> {
             like,
             comment,
         };
+        if let Some(catalog) = catalog {
+            let query = self.accept("AS").then(|| self.parser.parse_query()).transpose()?;
+            let command = ExternalCommand::CreateTable { table: Box::new(table), order, query };
+            return Ok(external::statement(catalog, command));
+        }
         if order.is_empty() && !self.next_is("AS") {
             return Ok(Statement::CreateTable(table));
         }

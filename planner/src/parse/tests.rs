@@ -258,3 +258,26 @@ fn a_quoted_job_name_ends_at_its_quote() {
     let errors = parse_script("STOP JOB 'a' WITH SAVEPOINT").expect_err("is refused");
     assert!(errors.0[0].to_string().contains("STOP JOB … WITH"), "{errors:?}");
 }
+
+#[test]
+fn partition_transforms_become_an_option() {
+    let sql = "CREATE TABLE t (id INT) PARTITIONED BY (country, day(`ts`), bucket(16,id))";
+    let statement = parse_script(sql).unwrap().remove(0).statement;
+    let Statement::CreateTable(table) = statement else { panic!("{statement:?}") };
+    let options: Vec<_> = table.options.iter().map(|it| (&*it.key, &*it.value)).collect();
+    assert_eq!(options, [("partitioning", "country, day(ts), bucket(16, id)")]);
+    assert!(table.partitioned_by.is_empty());
+}
+
+#[test]
+fn a_table_or_column_named_version_may_precede_as_of() {
+    for (from, is_of_query) in [
+        ("version", true),
+        ("t ORDER BY t.version", true),
+        ("t ORDER BY a, version", true),
+        ("lake.db.t VERSION", false),
+    ] {
+        let parsed = parse_script(&format!("SELECT * FROM {from} AS OF 7")).unwrap();
+        assert_eq!(parsed[0].as_of.is_some(), is_of_query, "{from}");
+    }
+}

@@ -5,9 +5,9 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::{StatementParser, in_other_database};
+use super::{StatementParser, own_name};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::parse::names::{each_table, joined};
+use crate::parse::names::each_table;
 use crate::statement::{OnConflict, Statement, TableCommand, Verb, Write};
 
 /// Returns INSERT, UPDATE or DELETE if the tokens are such a statement, possibly after WITH.
@@ -100,7 +100,7 @@ impl StatementParser<'_> {
     /// Parses the table of a write. If it has a schema, its last part is returned as its alias.
     pub(super) fn parse_written_table(&mut self) -> Result<(Ident, Option<Ident>), SqlError> {
         let mut parts = self.parse_parts()?;
-        let table = joined(&parts).ok_or_else(|| in_other_database(&parts))?;
+        let table = own_name(&parts)?;
         let alias = parts.pop().filter(|last| last.value != table.value);
         Ok((table, alias))
     }

@@ -67,6 +67,7 @@ impl ScriptPlanner<'_> {
         }
         let before = self.session.clone();
         self.statement(parsed)?;
+        self.check_external_names(&before)?;
         if let Some(rights) = self.rights(holder.as_ref(), &before) {
             rights.check_changes(statement, &self.session)?;
         }

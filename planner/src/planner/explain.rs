@@ -17,6 +17,13 @@ impl ScriptPlanner<'_> {
             self.push(Step::Rows(show::describe_table(&table)));
             return Ok(());
         }
+        if self.session.external_table(&name.value).is_some() {
+            crate::privileges::check_external(name.span)?;
+        }
+        if let Some(table) = crate::infer::external_table(&self.session, name, &[])? {
+            self.push(Step::Rows(show::describe_table(&table)));
+            return Ok(());
+        }
         let rows = match self.relation(name)? {
             Relation::Table(table) => show::describe_table(table),
             Relation::View(view) => {

@@ -71,7 +71,12 @@ fn never_reached(span: Span, tables: &str) -> SqlErrors {
 /// The INSERTs of a statement set start together, so none may wait for another.
 fn check_set(inserts: &[BoundInsert]) -> Result<(), SqlErrors> {
     let mut errors = Vec::new();
-    for insert in inserts {
+    for (index, insert) in inserts.iter().enumerate() {
+        if inserts[..index].iter().any(|other| insert.competes_with(other)) {
+            let message = format!("only one INSERT at a time can upsert '{}'", insert.table_name());
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, insert.span(), message);
+            errors.push(error.with_help("combine the queries with UNION ALL"));
+        }
         // A single INSERT may read the table that it writes.
         let mut others = inserts.iter().filter(|_| inserts.len() > 1);
         if let Some(table) = others.find_map(|other| insert.reads_of(other)) {

@@ -5,6 +5,7 @@ mod authorize;
 mod check;
 mod directories;
 mod explain;
+mod external;
 mod grants;
 mod indexes;
 mod inputs;

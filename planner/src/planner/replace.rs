@@ -289,6 +289,7 @@ impl ScriptPlanner<'_> {
         let id = new.view_id().unwrap_or_default().to_owned();
         self.replaced.insert(id, stored.unwrap_or_else(|| Arc::clone(old)));
         self.session.catalog.put_relation(Relation::Table(Arc::clone(new)));
+        self.warn_of_sinks(&old.name);
     }
 
     /// Undoes what [`assume_applied`](Self::assume_applied) has done. Only the master applies a draft.

@@ -39,6 +39,7 @@ impl ScriptPlanner<'_> {
             CatalogCommand::Move { relation, kind, to } => {
                 self.move_relation(relation, *kind, to)?
             }
+            CatalogCommand::External(name, command) => return self.external_command(name, command),
             CatalogCommand::Use(name) => self.use_schema(name)?,
             CatalogCommand::ShowIn(what, schema) => return self.show(*what, Some(schema)),
             CatalogCommand::Show(listing) => return self.list(listing),
@@ -80,12 +81,16 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    /// Checks the name of a new schema.
-    fn check_new_schema(&self, name: &Ident) -> Result<(), SqlError> {
+    /// Checks the name of a new schema. External catalogs share these names.
+    pub(super) fn check_new_schema(&self, name: &Ident) -> Result<(), SqlError> {
         let (catalog, folded) = (&self.session.catalog, name.value.to_ascii_lowercase());
         if let Some(known) = catalog.schema(&name.value) {
             let message = format!("schema '{known}' already exists");
             return Err(SqlError::at(SqlErrorCode::SchemaExists, name.span, message));
+        }
+        if let Some(known) = self.session.external_catalog(&name.value) {
+            let message = format!("catalog '{}' already exists", known.name);
+            return Err(SqlError::at(SqlErrorCode::Exists, name.span, message));
         }
         if SYSTEM_SCHEMAS.contains(&&*folded)
             || folded.starts_with("pg_")

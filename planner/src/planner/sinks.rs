@@ -2,22 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use rainstorm_core::connector::SINK_DEAD_LETTER_TABLE;
+use rainstorm_core::connector::{SINK_DEAD_LETTER_TABLE, named};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
 use crate::catalog::{
-    Materialization, MaterializedView, Namespace, Relation, SinkTarget, TableDefinition,
+    Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget, TableDefinition,
 };
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::privileges::is_visible;
 use crate::script::{JobPlan, PipelineStep, Step, ViewAction};
+use crate::settings::{Settings, TimelineUse};
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
 };
 use crate::types::identifier_sql;
 use crate::{define, parse};
+
+/// The option of a table that a sink has as its freshness.
+const COMMIT_INTERVAL: &str = "sink.commit-interval";
 
 impl ScriptPlanner<'_> {
     pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<(), SqlErrors> {
@@ -96,7 +101,13 @@ impl ScriptPlanner<'_> {
 
     /// Defines the view that has the rows of a sink's relation.
     fn view_of_rows(&self, create: &CreateSink) -> Result<MaterializedView, SqlErrors> {
-        let from = identifier_sql(self.relation(&create.from)?.name());
+        let from = match self.session.external_table(&create.from.value) {
+            Some((_, table)) => identifier_sql(&table.name),
+            None => identifier_sql(self.relation(&create.from)?.name()),
+        };
+        let options = create.options.iter().map(|it| (it.key.clone(), it.value.clone()));
+        let options: BTreeMap<_, _> = options.collect();
+        let interval = options.get("connector").and_then(|name| commit_interval(name, &options));
         let query_sql = format!("SELECT * FROM {from}");
         let parsed = parse::parse_script(&query_sql)?.pop().map(|parsed| parsed.statement);
         let Some(Statement::Query(query)) = parsed else {
@@ -112,15 +123,19 @@ impl ScriptPlanner<'_> {
             CreateView { name, mode, columns, query, query_sql: query_sql.clone(), comment: None };
         let view = self
             .definer(true)
-            .define_materialized(&self.session, &view, create.freshness)
+            .define_materialized(&self.session, &view, create.freshness.or(interval))
             .map_err(|mut errors| {
-            errors
-                .0
-                .iter_mut()
-                .for_each(|it| *it = SqlError::at(it.code, create.from.span, &it.message));
-            errors
-        })?;
-        Ok(view.with_record(&Materialization { select: query_sql, ..view.record.clone() }))
+                errors
+                    .0
+                    .iter_mut()
+                    .for_each(|it| *it = SqlError::at(it.code, create.from.span, &it.message));
+                errors
+            })?;
+        let mut record = Materialization { select: query_sql, ..view.record.clone() };
+        if interval.is_some() {
+            Settings::commit_every(&mut record.settings, record.freshness_ms);
+        }
+        Ok(view.with_record(&record))
     }
 
     /// Checks the external table of a sink with these columns and this key.
@@ -156,9 +171,29 @@ impl ScriptPlanner<'_> {
         if table.managed().is_some() {
             return Err(refused("a sink cannot write to the directory of a table or view").into());
         }
-        let (options, TableDefinition { connector, primary_key: key, .. }) =
+        // The key of a view may be NULL, as that of a group can.
+        let input = self.session.table(&create.from.value);
+        let is_required = |name: &String| {
+            input.is_some_and(|it| {
+                it.has_enforced_key()
+                    || it.columns.iter().any(|column| column.name == *name && !column.nullable)
+            })
+        };
+        let is_key_required = table.table_catalog().is_some()
+            && (!create.key.is_empty() || key.iter().all(is_required));
+        let (mut options, TableDefinition { connector, primary_key: key, .. }) =
             (table.plain_options(), table);
-        Ok(SinkTarget { connector, options, key, is_key_declared: false, takes_changes: false })
+        options.remove(COMMIT_INTERVAL);
+        Ok(SinkTarget { connector, options, key, is_key_required, ..SinkTarget::default() })
+    }
+
+    /// Warns of the sinks that skip the new columns of a table or view, or replace their rows for them.
+    pub(super) fn warn_of_sinks(&mut self, input: &str) {
+        for sink in self.session.catalog.views_using(Namespace::Relation, input) {
+            if let Some(message) = self.session.catalog.warning_about_columns(&sink.table) {
+                self.push(Step::Warning { message });
+            }
+        }
     }
 
     pub(super) fn suspend_sink(&mut self, name: &Ident, suspends: bool) -> Result<(), SqlErrors> {
@@ -174,18 +209,23 @@ impl ScriptPlanner<'_> {
     }
 
     pub(super) fn show_sinks(&mut self) {
-        let tables = self.session.layers().flat_map(crate::catalog::Catalog::tables);
+        let tables = self.session.layers().flat_map(Catalog::tables);
         let sinks = tables.filter(|it| it.is_sink() && is_visible(Namespace::Relation, &it.name));
         let ids = sinks.filter_map(|sink| Some(sink.view_id()?.to_owned())).collect();
         self.push(Step::Pipeline(PipelineStep::ShowSinks(ids)));
     }
 }
 
+/// Returns the default freshness of a sink whose connector commits rarely.
+fn commit_interval(connector: &str, options: &BTreeMap<String, String>) -> Option<Duration> {
+    Some(named(connector)?.commit_interval(options)?.max(Duration::from_millis(100)))
+}
+
 /// Returns a running sink with the freshness and the connection options of a new definition, if that
 /// differs in nothing else.
 fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<MaterializedView> {
     let (target, wanted) = (old.table.sink_target()?, new.table.sink_target()?);
-    let connector = rainstorm_core::connector::named(&target.connector)?;
+    let connector = named(&target.connector)?;
     let identity = |target: &SinkTarget| {
         let options = target.options.iter().filter(|(key, _)| !connector.is_for_connection(key));
         let options: BTreeMap<_, _> =
@@ -204,13 +244,12 @@ fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<Materiali
     let mut record =
         Materialization { relations: new.record.relations.clone(), ..old.record.clone() };
     if record.freshness_ms != new.record.freshness_ms {
-        let settings = crate::settings::Settings::of_view(
-            &record.settings,
-            crate::settings::TimelineUse::Reads,
-        )
-        .ok()?;
+        let settings = Settings::of_view(&record.settings, TimelineUse::Reads).ok()?;
         record.freshness_ms = new.record.freshness_ms;
         record.settings = settings.for_view(record.freshness_ms);
+        if commit_interval(&wanted.connector, &BTreeMap::new()).is_some() {
+            Settings::commit_every(&mut record.settings, record.freshness_ms);
+        }
     }
     Some(MaterializedView { table: Arc::new(table), ..old.clone() }.with_record(&record))
 }
@@ -218,6 +257,7 @@ fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<Materiali
 /// Returns the options that say where the table of a sink is.
 fn address_of(sink: &MaterializedView) -> Vec<String> {
     let options = sink.table.sink_target().into_iter().flat_map(|target| target.options);
-    let is_address = |key: &str| ["url", "servers", "endpoint"].iter().any(|it| key.ends_with(it));
+    let is_address =
+        |key: &str| ["url", "uri", "servers", "endpoint"].iter().any(|it| key.ends_with(it));
     options.filter(|(key, _)| is_address(key)).map(|(_, value)| value).collect()
 }

@@ -92,6 +92,7 @@ impl ScriptPlanner<'_> {
             define::check_views_intact(&before, &self.session.catalog)?;
         }
         self.push(Step::Done { message: format!("table {} altered", table.name) });
+        self.warn_of_sinks(&table.name);
         let known = define::warnings_of(&table);
         for message in define::warnings_of(&altered).into_iter().filter(|it| !known.contains(it)) {
             self.push(Step::Warning { message });

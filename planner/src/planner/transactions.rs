@@ -10,8 +10,8 @@ use crate::query;
 use crate::script::Step;
 use crate::settings::TimelineUse;
 use crate::statement::{
-    CatalogCommand, IndexCommand, MaintenanceClause, PipelineCommand, SecretCommand, SourceCommand,
-    Statement, TableCommand, ViewCommand,
+    CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, PipelineCommand,
+    SecretCommand, SourceCommand, Statement, TableCommand, ViewCommand,
 };
 use crate::transaction::{Modes, TransactionCommand, TransactionStep};
 use crate::user::UserCommand;
@@ -57,9 +57,13 @@ impl<'a> Effect<'a> {
                 _ => Self::Definitions,
             },
             Statement::Catalog(command) => match **command {
-                CatalogCommand::Use(_) | CatalogCommand::ShowIn(..) | CatalogCommand::Show(_) => {
-                    Self::None
-                }
+                CatalogCommand::Use(_)
+                | CatalogCommand::ShowIn(..)
+                | CatalogCommand::Show(_)
+                | CatalogCommand::External(
+                    _,
+                    ExternalCommand::List(_) | ExternalCommand::ShowCreate,
+                ) => Self::None,
                 _ => Self::Definitions,
             },
             Statement::Secret(SecretCommand::Show) | Statement::User(UserCommand::Show) => {
@@ -95,7 +99,8 @@ impl ScriptPlanner<'_> {
             let error = unsupported(span, "a statement set is not supported in a transaction");
             return Err(error.with_help("run each INSERT by itself"));
         };
-        match self.session.table(&name.value) {
+        let external = self.session.external_table(&name.value).map(|(_, table)| table);
+        match self.session.table(&name.value).map(|table| &**table).or(external.as_ref()) {
             Some(table) if !query::is_writable(table) && !table.is_materialized_view() => {
                 let message = format!(
                     "writing '{}' is not supported in a transaction, because it has a connector",

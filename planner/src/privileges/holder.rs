@@ -172,6 +172,15 @@ impl Holder {
         (owner.role == Role::None).then_some(owner)
     }
 
+    /// Returns whether a view of the shared catalog belongs to the admins, or to one of them.
+    pub(crate) fn is_owned_by_admin(&self, view: &str) -> bool {
+        self.access(Namespace::Relation, view).is_some_and(|(layer, access)| {
+            let is_admin = |owner: &str| self.accounts.role(owner) == Some(Role::Admin);
+            std::ptr::eq(layer, self.catalog.shared())
+                && access.owner.as_deref().is_none_or(is_admin)
+        })
+    }
+
     /// Returns the exact names of what a view reads itself, or in the functions that it calls.
     fn inputs_of(&self, relation: &Relation) -> Vec<String> {
         let layers = [&self.catalog, self.catalog.shared(), system_tables()];

@@ -15,7 +15,7 @@ pub use self::accounts::Accounts;
 pub(crate) use self::holder::{Holder, roles_of};
 pub use self::needs::Needs;
 pub(crate) use self::reading::{
-    as_owner_of, as_user, check_call, check_read, is_visible, unrestricted,
+    as_owner_of, as_user, check_call, check_external, check_read, is_visible, unrestricted,
 };
 use crate::error::{SqlError, SqlErrorCode};
 

@@ -3,10 +3,12 @@
 //! The check runs where a name is resolved and bound, so no syntax can get around it. Those places
 //! are mostly callbacks of DataFusion, so the user is thread-local.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use super::{Checked, Holder, Needs};
+use sqlparser::tokenizer::Span;
+
+use super::{Checked, Holder, Needs, denied};
 use crate::catalog::{Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition};
 use crate::user::Role;
 
@@ -14,6 +16,8 @@ thread_local! {
     static READING: RefCell<Option<Reading>> = const { RefCell::new(None) };
     /// The user who calls functions, unless that is an admin. A view lends nobody its owner's calls.
     static CALLER: RefCell<Option<Rc<Holder>>> = const { RefCell::new(None) };
+    /// Whether an admin has written the present query: the user, or the owner of a view.
+    static IS_BY_ADMIN: Cell<bool> = const { Cell::new(true) };
 }
 
 #[derive(Clone)]
@@ -27,12 +31,13 @@ struct Reading {
 
 /// Restores the earlier reader when it is dropped.
 #[must_use]
-pub(crate) struct ReadScope(Option<Reading>, Option<Rc<Holder>>);
+pub(crate) struct ReadScope(Option<Reading>, Option<Rc<Holder>>, bool);
 
 impl Drop for ReadScope {
     fn drop(&mut self) {
         READING.set(self.0.take());
         CALLER.set(self.1.take());
+        IS_BY_ADMIN.set(self.2);
     }
 }
 
@@ -42,18 +47,32 @@ pub(crate) fn as_user(user: Option<&Holder>, catalog: &Catalog, needs: &Needs) -
         let (user, catalog) = (Rc::new(user.clone()), Rc::new(catalog.clone()));
         Reading { reader: Some(Rc::clone(&user)), user, needs: needs.clone(), catalog }
     }));
-    ReadScope(reading, CALLER.replace(user.cloned().map(Rc::new)))
+    ReadScope(
+        reading,
+        CALLER.replace(user.cloned().map(Rc::new)),
+        IS_BY_ADMIN.replace(user.is_none()),
+    )
 }
 
-fn with_reader(choose: impl FnOnce(&Rc<Holder>) -> Option<Rc<Holder>>) -> ReadScope {
+fn with_reader(
+    is_by_admin: bool,
+    choose: impl FnOnce(&Rc<Holder>) -> Option<Rc<Holder>>,
+) -> ReadScope {
     let outer = READING.with_borrow(Clone::clone);
     let inner = outer.map(|it| Reading { reader: it.reader.as_ref().and_then(choose), ..it });
-    ReadScope(READING.replace(inner), CALLER.with_borrow(Clone::clone))
+    ReadScope(
+        READING.replace(inner),
+        CALLER.with_borrow(Clone::clone),
+        IS_BY_ADMIN.replace(is_by_admin),
+    )
 }
 
 /// Applies the rights of a view's owner. A temporary view has those of its session.
 pub(crate) fn as_owner_of(view: &ViewDefinition) -> ReadScope {
-    with_reader(|reader| {
+    let is_by_admin = CALLER.with_borrow(|caller| {
+        caller.as_ref().is_none_or(|user| !view.temporary && user.is_owned_by_admin(&view.name))
+    });
+    with_reader(is_by_admin, |reader| {
         if view.temporary {
             Some(Rc::clone(reader))
         } else {
@@ -64,7 +83,7 @@ pub(crate) fn as_owner_of(view: &ViewDefinition) -> ReadScope {
 
 /// Lifts the checks, for planning whose rows the user does not get.
 pub(crate) fn unrestricted() -> ReadScope {
-    let scope = with_reader(|_| None);
+    let scope = with_reader(true, |_| None);
     CALLER.set(None);
     scope
 }
@@ -96,6 +115,16 @@ pub(crate) fn check_read(relation: &Relation) -> Checked {
         }
         reader.check(relation.name(), Privilege::Select)
     })
+}
+
+/// Checks that a table of an external catalog may be named.
+pub(crate) fn check_external(span: Span) -> Checked {
+    if IS_BY_ADMIN.get() {
+        return Ok(());
+    }
+    let error = denied(span, "only admins may use the tables of an external catalog");
+    Err(error
+        .with_help("an admin can grant privileges on a view, or on a table with 'catalog-name'"))
 }
 
 /// Returns whether listings and suggestions may name an object.

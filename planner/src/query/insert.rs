@@ -1,5 +1,6 @@
 //! Binds each INSERT at its position in the script, and lowers adjacent INSERTs into one job.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
@@ -17,7 +18,7 @@ use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
 use super::time_predicates;
 use crate::analyzer::{coerce, prepare, seal_pinned};
-use crate::catalog::TableDefinition;
+use crate::catalog::{Relation, TableDefinition};
 use crate::check::types::check_constants;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
@@ -26,12 +27,13 @@ use crate::inspect::{awaits_watermark, overlap};
 use crate::lower::{Coverage, Lowering, results_for};
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::resolve_insert;
-use crate::rewrite::{Optimization, first_rows, rewrite};
+use crate::rewrite::{Optimization, first_rows, keep_all_groups, rewrite};
 use crate::script::JobPlan;
 use crate::session::QueryContext;
 use crate::settings::{RuntimeMode, Settings};
 use crate::statement::Insert;
 use crate::stream::{Results, derive};
+use crate::{infer, privileges};
 
 /// An INSERT that is bound to the tables, views and functions at its position in the script. Later
 /// statements, such as a replacement of one of its tables, do not affect it.
@@ -83,6 +85,14 @@ impl BoundInsert {
     /// # Errors
     /// If it is invalid or not supported.
     pub(crate) fn bind(context: QueryContext<'_>, insert: &Insert) -> Result<Self, SqlErrors> {
+        let (name, mut session) = (&insert.table, Cow::Borrowed(context.session));
+        if session.external_table(&name.value).is_some() {
+            privileges::check_external(name.span)?;
+        }
+        if let Some(table) = infer::external_table(&session, name, &[])? {
+            session.to_mut().temporary.put_relation(Relation::Table(Arc::new(table)));
+        }
+        let context = QueryContext { session: &session, ..context };
         let insert = resolve_insert(context, insert)?;
         let table = context.session.table(&insert.table.value).ok_or_else(|| {
             let message = format!("there is no table '{}'", insert.table.value);
@@ -115,6 +125,9 @@ impl BoundInsert {
         let settings = &context.session.settings;
         let follows = !insert.overwrite && settings.runtime_mode() != RuntimeMode::Batch;
         let bound = super::system::bind(context, &insert.source, follows).map_err(place)?;
+        if table.output_of().is_some() {
+            keep_all_groups(&bound).map_err(place)?;
+        }
         let inputs = Inputs::of(&bound).map_err(place)?;
         let reads = tables_of(&bound).map_err(place)?;
         let rejects = Rejects::of(context, &bound, Some(table)).map_err(place)?;
@@ -193,10 +206,18 @@ impl BoundInsert {
         self.reads.iter().find(|read| written().any(|it| overlap(read, it))).map(Arc::as_ref)
     }
 
+    /// Returns whether both write a table of snapshots, which has only one writer while it is upserted.
+    pub(crate) fn competes_with(&self, other: &Self) -> bool {
+        let upserts = [self, other].iter().any(|insert| !insert.table.primary_key.is_empty());
+        upserts && self.table.table_catalog().is_some() && overlap(&self.table, &other.table)
+    }
+
     /// Returns whether this INSERT must wait for an earlier one to finish.
     pub(crate) fn waits_for(&self, before: &Self) -> bool {
         let replaces = self.overwrite || before.overwrite;
-        self.reads_of(before).is_some() || (replaces && overlap(&self.table, &before.table))
+        self.reads_of(before).is_some()
+            || self.competes_with(before)
+            || (replaces && overlap(&self.table, &before.table))
     }
 
     /// Returns the sink's overwrite options, if this is an INSERT OVERWRITE.

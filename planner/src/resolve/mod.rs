@@ -9,6 +9,7 @@ mod defaults;
 mod desugar;
 mod expanded_size;
 mod expression;
+mod external;
 mod flink_functions;
 mod kind;
 mod names;

@@ -81,6 +81,7 @@ impl Resolver<'_> {
         let matches = if is_pattern { self.match_recognize(factor) } else { Columns::open() };
         let (qualifier, columns, alias) = match factor {
             TableFactor::Table { name, alias, args: None, version, with_hints, .. } => {
+                self.travel(name, version, with_hints);
                 if let Some(TableVersion::ForSystemTimeAsOf(expr)) = version {
                     self.expressions(expr, scope);
                 }
@@ -89,11 +90,8 @@ impl Resolver<'_> {
                 (qualifier, columns, alias)
             }
             TableFactor::Table { name, alias, args: Some(args), .. } => {
-                let columns = match window_function(name) {
-                    Some(_) => self.window_function(&mut args.args),
-                    None => Columns::open(),
-                };
-                (None, columns, alias)
+                let columns = window_function(name).map(|_| self.window_function(&mut args.args));
+                (None, columns.unwrap_or_else(Columns::open), alias)
             }
             TableFactor::TableFunction { expr: Expr::Function(function), alias } if !is_refused => {
                 (None, self.table_function(function), alias)
@@ -225,7 +223,7 @@ impl Resolver<'_> {
 
     /// Resolves a name that the catalog does not have. A path becomes the name of its table.
     fn path(&mut self, name: &mut Ident, hints: &mut [Expr]) -> Columns {
-        let table = match infer::file_table(self.context, name, &hint::options(hints)) {
+        let table = match self.undeclared_table(name, &hint::options(hints)) {
             Ok(table) => table.or_else(|| infer::registered(&name.value)),
             Err(errors) => {
                 self.errors.extend(errors.0);

@@ -9,8 +9,8 @@ use rainstorm_functions::Registry;
 
 pub(crate) use self::search_path::{SearchPath, no_schema};
 use crate::catalog::{
-    Catalog, FunctionDefinition, Namespace, Relation, TableDefinition, ViewDefinition, full_name,
-    system_tables,
+    Catalog, ExternalCatalog, FunctionDefinition, Namespace, Relation, TableDefinition,
+    ViewDefinition, full_name, system_tables,
 };
 use crate::privileges::is_visible;
 use crate::settings::Settings;
@@ -62,6 +62,25 @@ impl Session {
             Relation::Table(table) => Some(table),
             Relation::View(_) => None,
         }
+    }
+
+    /// Finds an external catalog. No table with a similar name can hide it.
+    pub(crate) fn external_catalog(&self, name: &str) -> Option<ExternalCatalog> {
+        let holder = ExternalCatalog::holder_name(name);
+        let found = self.layers().find_map(|layer| {
+            let mut names = layer.spellings(Namespace::Relation, &holder).into_iter();
+            names.find_map(|name| layer.exact_table(name)?.external_catalog())
+        })?;
+        // This counts an inherited one as used.
+        self.relation(&ExternalCatalog::holder_name(&found.name));
+        Some(found)
+    }
+
+    /// Returns the catalog of `catalog.database.table`, and that table without its columns.
+    pub(crate) fn external_table(&self, name: &str) -> Option<(ExternalCatalog, TableDefinition)> {
+        let (catalog, rest) = name.split_once('.')?;
+        let catalog = self.external_catalog(catalog)?;
+        catalog.table(rest).map(|table| (catalog, table))
     }
 
     /// Finds a view.

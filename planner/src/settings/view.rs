@@ -1,6 +1,7 @@
 //! The settings of the job of a materialized view.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::keys::{
     CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, SEARCH_PATH,
@@ -12,6 +13,9 @@ use crate::transaction::SETTING_PREFIX;
 
 /// The longest time between two checkpoints, which bounds how long CREATE waits for the first.
 const CHECKPOINT_INTERVAL_MAX_MS: u64 = 10_000;
+/// The bounds of the interval at which a view asks an external catalog for new snapshots.
+const POLL_MIN: Duration = Duration::from_millis(100);
+const POLL_MAX: Duration = Duration::from_secs(10);
 
 impl Settings {
     /// Sets the number of tasks per operator.
@@ -52,6 +56,17 @@ impl Settings {
     /// Returns whether the session plans the job of a materialized view.
     pub(crate) fn is_view(&self) -> bool {
         self.is_view
+    }
+
+    /// Returns how often new snapshots are looked for, if the session plans the job of a view.
+    pub(crate) fn poll_interval_of_view(&self) -> Option<Duration> {
+        let interval = self.duration(CHECKPOINT_INTERVAL).unwrap_or_default();
+        self.is_view.then(|| (interval * 2 / 3).clamp(POLL_MIN, POLL_MAX))
+    }
+
+    /// Makes the job with these recorded settings take only one checkpoint in each interval.
+    pub(crate) fn commit_every(recorded: &mut BTreeMap<String, String>, interval_ms: u64) {
+        recorded.insert(CHECKPOINT_INTERVAL.to_owned(), format!("{interval_ms} ms"));
     }
 
     /// Returns the settings of a view that this session creates. With them, the view always has the

@@ -1,8 +1,8 @@
 //! The statements about schemas, roles and privileges, and those that rename views.
 
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Ident, Query};
 
-use super::{Privilege, Show, TableName};
+use super::{CreateTable, Privilege, Show, TableName, TableOption};
 
 /// A statement about schemas, roles or privileges, or one that moves a table or view.
 #[doc(hidden)]
@@ -31,6 +31,29 @@ pub enum CatalogCommand {
     Grant(Grant),
     /// SHOW.
     Show(Listing),
+    /// A statement about the external catalog with this name.
+    External(Ident, ExternalCommand),
+}
+
+/// A statement about the catalog of another system.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum ExternalCommand {
+    /// CREATE CATALOG.
+    Create { if_not_exists: bool, options: Vec<TableOption> },
+    /// ALTER CATALOG … SET.
+    Set(Vec<TableOption>),
+    /// DROP CATALOG.
+    Drop { if_exists: bool, cascades: bool },
+    /// SHOW CREATE CATALOG.
+    ShowCreate,
+    /// SHOW TABLES of a database, or else SHOW DATABASES.
+    List(Option<String>),
+    /// CREATE DATABASE.
+    CreateDatabase(String),
+    /// CREATE TABLE, with the order of the columns and the query of any AS.
+    CreateTable { table: Box<CreateTable>, order: Vec<Ident>, query: Option<Box<Query>> },
 }
 
 /// Where a table or view is moved.

@@ -14,7 +14,7 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::catalog::Granted;
 #[doc(hidden)]
-pub use self::catalog::{CatalogCommand, Destination, Grant, Listing, Object};
+pub use self::catalog::{CatalogCommand, Destination, ExternalCommand, Grant, Listing, Object};
 pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
 pub use self::materialized::IndexCommand;
@@ -33,7 +33,7 @@ pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_va
 use crate::transaction::TransactionCommand;
 use crate::user::UserCommand;
 
-/// Flink's name for the only catalog.
+/// Flink's name for Rainstorm's own catalog.
 pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
 /// Flink's name for the schema `public`.
 pub(crate) const DEFAULT_DATABASE: &str = "default_database";
@@ -93,7 +93,7 @@ pub enum Statement {
     AnalyzeJob(String),
     /// SHOW … LIKE: the rows of a SHOW or a DESCRIBE whose names match a pattern.
     Filtered(Box<Statement>, NameFilter),
-    /// USE of the only catalog.
+    /// USE of the default catalog.
     Use,
     /// CREATE SECRET, DROP SECRET or SHOW SECRETS.
     Secret(SecretCommand),

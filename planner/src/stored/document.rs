@@ -21,8 +21,8 @@
 //! timeline has rows that are not in files yet.
 //!
 //! Version 6 has schemas, roles, grants and [pages](super::pages). It is written only if one of
-//! them is used. So is version 7, which has sinks, sources and drafts, and version 8, which has Python
-//! functions and the grants on them.
+//! them is used. So is version 7, which has sinks, sources, external catalogs and drafts, and version 8,
+//! which has Python functions and the grants on them.
 
 use std::sync::Arc;
 

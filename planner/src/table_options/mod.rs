@@ -24,6 +24,7 @@ use crate::statement::{ColumnClause, TableOption};
 pub(crate) fn is_path(table: &TableDefinition, key: &str) -> bool {
     let accepted = accepted_options(&table.connector, &table.options);
     accepted.iter().find(|it| it.matches(key)).is_some_and(|it| it.spec.kind == OptionType::Path)
+        || table.implementation().and_then(|it| it.directory_option(&table.options)) == Some(key)
 }
 
 /// Validates the options of a hint on a table, and makes the paths among them absolute.
@@ -70,12 +71,14 @@ pub(crate) fn check_hint(
     let span = options.first().map_or_else(Span::empty, |option| option.key_span);
     let hinted = table.with_options(options);
     check_options(&hinted, options, &[], span)?;
-    // A table's scan is planned before the hint is applied to it.
+    // A table's scan is planned before the hint is applied to it, unless the table has snapshots.
     let form = |table: &TableDefinition| {
         let changes = capabilities(&table.connector, &table.connector_options()).ok()?.source;
         Some((changes, table.for_source().ok().map(|read| read.physical_schema())))
     };
-    if form(table).is_some_and(|before| Some(before) != form(&hinted)) {
+    if table.table_catalog().is_none()
+        && form(table).is_some_and(|before| Some(before) != form(&hinted))
+    {
         return refused(
             span,
             "a hint cannot change the kinds of changes or the metadata that a table has",

@@ -328,7 +328,8 @@ fn place_outside(connector: &str, options: &Options) -> Option<String> {
     if connector::named(connector).is_some_and(|it| it.log_directory().is_some()) {
         return None;
     }
-    match options.get("path") {
+    let directory = connector::named(connector).and_then(|it| it.directory_option(options));
+    match options.get(directory.unwrap_or("path")) {
         Some(path) => Some(path.clone()).filter(|path| !is_in_sdfs(path)),
         None => {
             connector::data_identity(connector, options).map(|it| format!("{connector} ({it})"))

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_engine::connector::filesystem::feed::is_written_by_jobs;
 use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
 use rainstorm_engine::connector::filesystem::managed::Snapshot;
 use rainstorm_engine::connector::filesystem::size::estimated_rows;
-use rainstorm_engine::connector::inference::column_lookup;
+use rainstorm_engine::connector::inference::{TableCatalog, column_lookup};
 use rainstorm_engine::connector::upstream::{Listed, RemoteName, Upstream};
+use rainstorm_engine::connector::{Connector, ConnectorContext};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::PlanChoices;
-use rainstorm_planner::catalog::SharedSource;
 use rainstorm_planner::catalog::TableDefinition;
+use rainstorm_planner::catalog::{ExternalCatalog, SharedSource};
 use rainstorm_planner::infer::{Inference, InferenceScope};
 use rainstorm_timeline::{Opener, Timestamp};
 use tokio::runtime::Handle;
@@ -91,6 +91,12 @@ pub(crate) fn upstream_of(
     Ok(connector.upstream(&source.options, &source.id, context)?)
 }
 
+/// Returns the kind of catalog that a connector has.
+pub(crate) fn catalog_of(connector: &str) -> Result<&'static dyn TableCatalog> {
+    let found = rainstorm_engine::connector::named(connector).and_then(Connector::catalog);
+    found.ok_or_else(|| Error::Invalid(format!("there is no catalog of type '{connector}'")))
+}
+
 impl Inference for Blocking {
     fn infer(&self, options: &BTreeMap<String, String>) -> Result<InferredTable> {
         if let Some(known) = lock(&self.inference.tables).get(options) {
@@ -142,6 +148,18 @@ impl Inference for Blocking {
         let names: Option<Vec<_>> = names.map(|names| names.iter().map(qualified).collect());
         let listed = self.cancelled.run_until_cancelled(upstream.list(names.as_deref()));
         self.runtime.block_on(listed).ok_or_else(cancelled)?
+    }
+
+    fn list_catalog(
+        &self,
+        catalog: &ExternalCatalog,
+        database: Option<&str>,
+    ) -> Result<Vec<String>> {
+        let ExternalCatalog { connector, options, .. } = catalog;
+        let storage = self.inference.storage.for_table(options);
+        let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
+        let names = catalog_of(connector)?.list(options, database, &context);
+        self.runtime.block_on(self.cancelled.run_until_cancelled(names)).ok_or_else(cancelled)?
     }
 
     fn is_written_by_jobs(&self, options: &BTreeMap<String, String>) -> Result<bool> {

@@ -204,6 +204,11 @@ impl Lowering<'_> {
         let writes_changelogs = named(&table.connector)
             .is_some_and(|it| it.options().iter().any(|it| it.matches("changelog.column")));
         let help = match mode {
+            _ if table.table_catalog().is_some()
+                && TableDefinition::is_target_of_sink(&table.name) =>
+            {
+                "name the columns that identify a row: CREATE SINK … FROM … PRIMARY KEY (column, …)"
+            }
             SinkMode::Upsert => "declare a PRIMARY KEY … NOT ENFORCED",
             _ if writes_changelogs => {
                 "aggregate per window, or write a changelog with 'changelog.column' = 'op'"

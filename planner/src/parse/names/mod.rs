@@ -13,5 +13,7 @@ mod tables;
 mod text;
 
 pub(crate) use self::statements::each_name;
-pub(crate) use self::tables::{Place, WINDOW_FUNCTIONS, each_table, joined, window_function};
+pub(crate) use self::tables::{
+    Place, WINDOW_FUNCTIONS, each_table, is_external, is_own_catalog, joined, window_function,
+};
 pub(crate) use self::text::{Qualified, qualified_text, renamed_text};

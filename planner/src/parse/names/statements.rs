@@ -5,9 +5,9 @@ use sqlparser::ast::Ident;
 
 use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
 use crate::statement::{
-    CatalogCommand, CreateTable, CreateView, Drop, Granted, IndexCommand, Insert, Object,
-    ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand, TableName, Verb,
-    ViewCommand, Write,
+    CatalogCommand, CreateTable, CreateView, Drop, ExternalCommand, Granted, IndexCommand, Insert,
+    Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,
+    TableName, Verb, ViewCommand, Write,
 };
 
 /// Visits the names in a statement, as [`each_table`] does in a query.
@@ -161,7 +161,11 @@ fn of_catalog_command(command: &mut CatalogCommand, visit: Visit<'_>) {
                 }
             }
         }
+        CatalogCommand::External(_, ExternalCommand::CreateTable { query, .. }) => {
+            each_table(query, visit);
+        }
         CatalogCommand::SetOwner { object: Object::Schema(_), .. }
+        | CatalogCommand::External(..)
         | CatalogCommand::CreateSchema { .. }
         | CatalogCommand::DropSchema { .. }
         | CatalogCommand::RenameSchema { .. }

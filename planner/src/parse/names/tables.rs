@@ -34,21 +34,32 @@ pub(crate) enum Place {
 /// Inspects or changes a name.
 pub(crate) type Visit<'a> = &'a mut dyn FnMut(&mut Ident, Place);
 
-/// Returns the identifier for `[[database.]schema.]name`, or `None` for another database.
+/// Returns whether a name means Rainstorm's own catalog.
+pub(crate) fn is_own_catalog(name: &Ident) -> bool {
+    [DATABASE, DEFAULT_CATALOG].iter().any(|it| name.value.eq_ignore_ascii_case(it))
+}
+
+/// Returns whether a name is `catalog.database.table` in an external catalog. Databases may be nested.
+pub(crate) fn is_external(parts: &[Ident]) -> bool {
+    parts.len() > 2 && !is_own_catalog(&parts[0])
+}
+
+/// Returns the identifier for `[[catalog.]schema.]name`, or `None` if no table can have that name.
 pub(crate) fn joined(parts: &[Ident]) -> Option<Ident> {
-    let is_database = |name: &Ident| {
-        [DATABASE, DEFAULT_CATALOG].iter().any(|it| name.value.eq_ignore_ascii_case(it))
-    };
-    let (schema, name) = match parts {
-        [name] => return Some(name.clone()),
-        [schema, name] => (schema, name),
-        [database, schema, name] if is_database(database) => (schema, name),
+    let name = parts.last()?;
+    let full = match parts {
+        [_] => return Some(name.clone()),
+        _ if is_external(parts) && name.value.contains('.') => return None,
+        _ if is_external(parts) => {
+            parts.iter().map(|part| &*part.value).collect::<Vec<_>>().join(".")
+        }
+        [schema, _] | [_, schema, _] => {
+            let full = full_name(&schema.value, &name.value);
+            let is_system = SYSTEM_SCHEMAS.iter().any(|it| schema.value.eq_ignore_ascii_case(it));
+            if is_system { full.to_ascii_lowercase() } else { full }
+        }
         _ => return None,
     };
-    let mut full = full_name(&schema.value, &name.value);
-    if SYSTEM_SCHEMAS.iter().any(|it| schema.value.eq_ignore_ascii_case(it)) {
-        full.make_ascii_lowercase();
-    }
     let is_path = parts.iter().any(|part| part.quote_style == Some('\''));
     (!is_path).then(|| Ident::with_quote_and_span('`', parts[0].span.union(&name.span), full))
 }
@@ -109,7 +120,7 @@ impl OpenQuery {
 }
 
 impl Tables<'_> {
-    /// Returns the identifier for a name, unless it is that of a WITH query or in another database.
+    /// Returns the identifier for a name, unless it is that of a WITH query or is malformed.
     fn table(&mut self, parts: &[Ident], is_qualifier: bool) -> Option<Ident> {
         let mut name = joined(parts)?;
         let in_scope = || self.queries.iter().flat_map(OpenQuery::in_scope);

@@ -10,6 +10,7 @@ mod qualified;
 mod refusal;
 mod schema;
 mod values;
+mod version;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -18,6 +19,7 @@ pub(super) use self::objects::for_each_object;
 pub(super) use self::postgres::{BARE_NUMERIC, WIDE_FLOAT, in_postgres, postgres_start};
 pub(super) use self::refusal::name_unsupported;
 pub(super) use self::values::with_parenthesized_values;
+pub(super) use self::version::rewrite_versions;
 use crate::error::SqlError;
 
 /// Removes the tokens that change nothing: the catalog, database or schema in front of a name,

@@ -6,13 +6,12 @@ use sqlparser::tokenizer::TokenWithSpan;
 
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 
-const ONE_DATABASE: &str = "there is one catalog; use CREATE SCHEMA, ALTER SCHEMA or DROP SCHEMA";
 const SQL_FUNCTIONS: &str = "functions are built in, or written in SQL with CREATE FUNCTION";
 const ON_OBJECTS: &[&str] = &["CREATE", "DROP", "ALTER", "DESCRIBE", "SHOW CREATE"];
 
 /// Statements, as verbs, the objects that follow each verb, and a hint. Longer verbs come first.
 const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
-    (ON_OBJECTS, &["CATALOG"], ONE_DATABASE),
+    (&["DESCRIBE"], &["CATALOG"], "use SHOW CREATE CATALOG"),
     (&["DESCRIBE", "SHOW CREATE"], &["DATABASE", "SCHEMA"], "use SHOW SCHEMAS"),
     (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE"], ""),
     (

@@ -220,6 +220,9 @@ pub(super) fn log_ddl(planned: &Planned) {
             Step::Pipeline(PipelineStep::SetHistory(it, _)) => {
                 format!("SET HISTORY of {}", it.name)
             }
+            Step::Pipeline(PipelineStep::CreateExternal { table, .. }) => {
+                format!("CREATE TABLE {}", table.name)
+            }
             Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),

@@ -6,13 +6,16 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use futures::FutureExt as _;
 use rainstorm_engine::Error;
+use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::script::PipelineStep;
+use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
 use super::history::history_columns;
 use super::sources::status::source_columns;
 use super::views::status::sink_columns;
-use crate::events::{Events, Stop, show};
+use crate::events::{Events, Stop, send, show};
+use crate::inference::catalog_of;
 
 /// Returns the columns of a step's result, if it has one. Any other step changes the catalog.
 pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
@@ -27,6 +30,7 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         PipelineStep::Draft { .. }
         | PipelineStep::Apply(_)
         | PipelineStep::CheckPython(_)
+        | PipelineStep::CreateExternal { .. }
         | PipelineStep::SetHistory(..)
         | PipelineStep::Source { .. } => None,
     }
@@ -34,10 +38,29 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
 
 /// Returns whether a step acts on an object of the shared catalog, which a script may not do.
 pub(super) fn changes_catalog(step: &PipelineStep) -> bool {
-    columns_of(step).is_none() && !matches!(step, PipelineStep::CheckPython(_))
+    columns_of(step).is_none()
+        && !matches!(step, PipelineStep::CheckPython(_) | PipelineStep::CreateExternal { .. })
 }
 
 impl ScriptRun {
+    async fn create_external(
+        &self,
+        table: &TableDefinition,
+        if_not_exists: bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let (name, context) = (&table.name, self.scripts.node.connectors.for_table(&table.options));
+        if catalog_of(&table.connector)?.create(&table.connector_options(), &context).await? {
+            return send(events, Event::Message(format!("table {name} created"))).await;
+        }
+        let message = format!("table '{name}' already exists");
+        // An earlier run of the script may have created it.
+        if if_not_exists || self.is_resumed || self.restore.is_some() || self.from.is_some() {
+            return send(events, Event::Message(message)).await;
+        }
+        Err(Error::Invalid(message).into())
+    }
+
     pub(super) async fn pipeline_step(
         &self,
         step: PipelineStep,
@@ -54,6 +77,9 @@ impl ScriptRun {
                 self.build_draft(draft, *keeps_state, events).boxed()
             }
             PipelineStep::Apply(id) => self.apply_draft(id, events).boxed(),
+            PipelineStep::CreateExternal { table, if_not_exists } => {
+                self.create_external(table, *if_not_exists, events).boxed()
+            }
             PipelineStep::Diff { views, schema } => {
                 self.diff(views, Arc::clone(schema), events).boxed()
             }

@@ -377,7 +377,9 @@ impl Scripts {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let view = catalog.exact_table(name).filter(|view| view.is_materialized_view());
             let Some(view) = view.and_then(|view| view.managed()) else { return Ok(None) };
-            if self.read(timeline, &[view], &reader, false).await?.warning.is_none() {
+            if self.read(timeline, &[view], &reader, false).await?.warning.is_none()
+                && self.await_publication(timeline, name, catalog, at).await?
+            {
                 return Ok(None);
             }
             if self.is_out_of_service(name, catalog, at) {

@@ -136,7 +136,10 @@ impl SharedCatalog {
     /// `Storage` if the catalog cannot be written, and `Invalid` if it has a definition that not every
     /// node can read.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
-        let changes = catalog.changes_since(&base.catalog);
+        let (changes, mut widened) = (catalog.changes_since(&base.catalog), catalog.clone());
+        // A sink gains a column together with its input, whichever statement or source adds it.
+        let outdated_builds = widened.widen_sinks(&changes);
+        let catalog = &widened;
         let is_for_timeline = base.is_for_timeline || self.has_timeline().await?;
         if !is_for_timeline {
             check_readable_by_0_2(catalog, &changes)?;
@@ -161,6 +164,14 @@ impl SharedCatalog {
         // Access can be revoked on a full disk, and space can be freed.
         let adds_nothing = changes.iter().all(|(.., change)| *change == Change::Dropped);
         let written = if adds_nothing { using_reserve(write).await } else { write.await };
+        if written.is_ok()
+            && let Some(timeline) = self.timeline.as_ref().and_then(|it| it.if_open())
+        {
+            // No row has the new columns yet. The reconcilers restart these jobs.
+            for url in &outdated_builds {
+                timeline.withhold_ticks(url);
+            }
+        }
         // After a failure the stored version is unknown, so it is read again.
         *lock(&self.cached) = written.as_ref().ok().map(|written| {
             Arc::new(Snapshot {

@@ -8,7 +8,7 @@
 //! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
-//! - `reconciler`, `retry`: the task of one build, and its pauses after failures
+//! - `reconciler`, `wait`, `retry`: the task of one build, its waits, and its pauses after failures
 //! - `stored`: submits, resumes, stops and removes the job of a build
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
@@ -29,6 +29,7 @@ mod seed;
 pub(crate) mod status;
 mod steps;
 mod stored;
+mod wait;
 pub(super) mod warnings;
 
 use std::collections::BTreeMap;

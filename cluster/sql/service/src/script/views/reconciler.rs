@@ -1,6 +1,5 @@
 //! The task that runs one build of a materialized view, and removes it when it is no longer needed.
 
-use std::future::pending;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +22,7 @@ use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
 use super::origins::not_rebuilt;
 use super::retry::{Retry, Since};
 use super::stored::StoredBuild;
+use super::wait::Wait;
 use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
 use crate::script::Scripts;
 
@@ -30,20 +30,10 @@ use crate::script::Scripts;
 pub(super) const ERROR_PAUSE: Duration = Duration::from_secs(1);
 /// How often a replaced build looks whether its readers have left it.
 const READERS_PAUSE: Duration = Duration::from_millis(500);
+/// The longest time between the checkpoints of a new sink that reads its backlog.
+const BACKLOG_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long the files of a replaced build stay for running queries.
 const GRACE_PERIOD: Duration = Duration::from_mins(10);
-
-/// What the next step waits for, apart from a change of the build's definitions in the catalog.
-enum Wait {
-    Catalog,
-    Until(Instant),
-    /// The next checkpoint or state of the job, or the loss of an input.
-    Progress(watch::Receiver<()>),
-    /// The end of the job, or the loss of an input.
-    End(Arc<Job>),
-    /// This time, a change of an input after the timestamp, or the loss of an input.
-    Retry(Instant, Option<Timestamp>),
-}
 
 const AT_ONCE: Wait = Wait::Until(Instant::MIN);
 
@@ -105,39 +95,10 @@ impl Reconciler {
                     pause
                 }
             };
-            self.wait(wait).await;
+            wait.run(&self.scripts.node.clock, &self.build, self.timeline.as_ref()).await;
         }
         lock(&self.scripts.views.builds).remove(&self.build.name);
         self.build.removed.cancel();
-    }
-
-    async fn wait(&self, wait: Wait) {
-        let (clock, url) = (&self.scripts.node.clock, &self.build.url);
-        let has_inputs = !matches!(wait, Wait::Catalog | Wait::Until(_));
-        let after = if let Wait::Retry(_, after) = &wait { *after } else { None };
-        let inputs = async {
-            let Some(timeline) = self.timeline.as_ref().filter(|_| has_inputs) else {
-                return pending().await;
-            };
-            tokio::select! {
-                () = timeline.broken(url) => {}
-                () = timeline.input_changed(url, after.unwrap_or_default()), if after.is_some() => {}
-            }
-        };
-        let event = async {
-            match wait {
-                Wait::Catalog => pending().await,
-                Wait::Until(time) | Wait::Retry(time, _) if time <= clock.instant() => {}
-                Wait::Until(time) | Wait::Retry(time, _) => clock.sleep_until(time).await,
-                Wait::Progress(mut changes) => _ = changes.changed().await,
-                Wait::End(job) => _ = job.ended().await,
-            }
-        };
-        tokio::select! {
-            () = self.build.wake.notified() => {}
-            () = inputs => {}
-            () = event => {}
-        }
     }
 
     fn stored(&self) -> StoredBuild<'_> {
@@ -273,7 +234,10 @@ impl Reconciler {
             return self.complete(view, record).await;
         }
         if let Some((job, started)) = self.job.take() {
-            if job.state() == JobState::Suspended && record.served.is_some() && view.notifies() {
+            if job.state() == JobState::Suspended
+                && record.served.is_some()
+                && (view.notifies() || view.is_sink_into_catalog())
+            {
                 let suspend = |it: &mut Materialization| it.is_suspended = true;
                 return self
                     .scripts
@@ -356,9 +320,14 @@ impl Reconciler {
             let followed =
                 self.inputs.as_ref().map_or_else(|| record.followed.clone(), Inputs::names);
             if self.backlog.is_read_by(&manifest, &graph, &followed, context).await? {
-                self.serve(view, record).await?;
+                return self.serve(view, record).await.map(|()| Wait::Progress(changes));
             }
             self.checked = published;
+        }
+        if view.is_sink_into_catalog() {
+            // CREATE does not wait for a long commit interval.
+            let pause = Duration::from_secs(published + 1).min(BACKLOG_PAUSE_MAX);
+            return Ok(Wait::Checkpoint(changes, pause));
         }
         Ok(Wait::Progress(changes))
     }

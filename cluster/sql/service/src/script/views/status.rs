@@ -127,7 +127,7 @@ impl Scripts {
                 sink.sink_connector(),
                 Some(state.to_owned()),
                 Some(job_id),
-                error,
+                error.or_else(|| catalog.warning_about_columns(sink)),
             ]);
         }
         let column = |index: usize| {

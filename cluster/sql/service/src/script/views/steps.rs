@@ -11,6 +11,7 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::{Timeline, Timestamp};
 
 use super::builds::{Build, Failed, Report, view_id};
 use super::dropped;
@@ -25,6 +26,8 @@ use crate::statements::Listing;
 const LISTING_DELAY: Duration = Duration::from_secs(15);
 /// How often the client that waits for a build is told of its job's warnings and waits.
 const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
+/// How often FLUSH looks whether a sink has published its checkpoint.
+const PUBLICATION_INTERVAL: Duration = Duration::from_millis(20);
 
 impl ScriptRun {
     /// Changes a view in the catalog, and waits until its reconciler has acted.
@@ -188,6 +191,38 @@ impl Scripts {
                 Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)
             }
         }
+    }
+
+    /// Waits until a sink into an external catalog has published its last checkpoint. Returns `false` if
+    /// it goes out of service or has another build, and `true` at once for any other view.
+    pub(in crate::script) async fn await_publication(
+        &self,
+        timeline: &Timeline,
+        name: &str,
+        catalog: &Catalog,
+        floor: Timestamp,
+    ) -> Result<bool> {
+        let sink = catalog.exact_table(name).filter(|view| view.is_sink_into_catalog());
+        let Some(record) = sink.and_then(|sink| sink.materialization()) else { return Ok(true) };
+        let Some(build) =
+            self.views.newest(&record).filter(|_| record.served == Some(record.build))
+        else {
+            self.node.clock.sleep(PUBLICATION_INTERVAL).await;
+            return Ok(false);
+        };
+        let wanted = timeline.checkpoint(&build.url).map_or(0, |checkpoint| checkpoint.number);
+        while build.freshness().checkpoint < wanted && build.report() != Report::Complete {
+            // A restored job shows only with its next checkpoint that it has published the last one.
+            if let Some(job) = build.job().filter(|job| job.freshness().checkpoint == 0) {
+                job.request_checkpoint();
+            }
+            self.node.clock.sleep(PUBLICATION_INTERVAL).await;
+            let now = &self.planner.catalog.snapshot().await?.catalog;
+            if now.exact_table(name) != sink || self.is_out_of_service(name, now, floor) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Waits until all builds of a dropped view are gone.
