@@ -619,6 +619,40 @@ class Pipeline(Scenario):
         return checks | {"written": query("SELECT k, SUM(s), COUNT(*) FROM written GROUP BY k")}
 
 
+class Iceberg(Scenario):
+    """A catalog, a suspended upsert sink that has gained a column, and a view of its table."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""CREATE CATALOG lake WITH ('type' = 'iceberg', 'warehouse' = 'sdfs:///lake');
+            CREATE TABLE orders (id INT PRIMARY KEY, n INT);
+            INSERT INTO orders VALUES (1, 1), (2, 2), (3, 4);
+            CREATE SINK copied FROM orders
+            WITH ('connector' = 'iceberg', 'catalog-name' = 'lake', 'catalog-database' = 'db')""")
+        cluster.sql("CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM lake.db.copied")
+        cluster.sql("ALTER TABLE orders ADD note STRING; FLUSH")
+        cluster.sql("UPDATE orders SET n = 8, note = 'a' WHERE id = 1; FLUSH")
+        self.await_total(cluster, 14)
+        cluster.sql("ALTER SINK copied SUSPEND; DELETE FROM orders WHERE id = 2")
+
+    def await_total(self, cluster: Cluster, n: int) -> None:
+        wait_until("the view is current", lambda: cluster.sql("SELECT n FROM total") == [{"n": n}])
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks() | {"tables": query("SHOW TABLES FROM lake.db")}
+
+    def commands(self) -> list[Command]:
+        later = "UPDATE orders SET n = 16 WHERE id = 1; ALTER SINK copied RESUME; FLUSH"
+        return [["sql", "-c", later]]
+
+    def settle(self, cluster: Cluster) -> None:
+        self.await_total(cluster, 20)
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in ("lake.db.copied", "total")}
+
+
 class Grants(Scenario):
     """Schemas, grants, a catalog in pages, a renamed input, an encrypted secret and intervals."""
 
@@ -862,6 +896,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
         Pipeline("pipeline"),
+        Iceberg("iceberg"),
         Grants("grants"),
         Views("views"),
         RunningViews("running_views"),
