@@ -5,12 +5,13 @@ use std::sync::Arc;
 use arrow::array::{
     Array, ArrayRef, AsArray, ListArray, MapArray, StructArray, UInt32Array, make_array,
 };
+use arrow::compute::{is_null, nullif};
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use arrow::error::ArrowError;
 use rainstorm_core::wording::{identifier_sql, type_sql};
 
 use crate::spec::Checked;
-use crate::spec::schema::{Field, Type, index_of};
+use crate::spec::schema::{Field, FieldId, Type, index_of};
 
 /// Returns the SQL type that reads an Iceberg type.
 pub(crate) fn sql_type(kind: &Type) -> String {
@@ -149,4 +150,19 @@ pub(crate) fn with_children(
 /// Repeats the first value of an array.
 pub(crate) fn repeat(value: &dyn Array, count: usize) -> Result<ArrayRef, ArrowError> {
     arrow::compute::take(value, &UInt32Array::from_value(0, count), None)
+}
+
+/// Returns the type and the values of a column, or of a member of a struct.
+pub(crate) fn member<'a>(
+    fields: &'a [Field],
+    columns: &[ArrayRef],
+    id: FieldId,
+) -> Option<(&'a Type, ArrayRef)> {
+    fields.iter().zip(columns).find_map(|(field, column)| {
+        if field.id == id {
+            return Some((&field.kind, Arc::clone(column)));
+        }
+        let (kind, values) = member(field.kind.children(), column.as_struct_opt()?.columns(), id)?;
+        Some((kind, nullif(&values, &is_null(column).ok()?).ok()?))
+    })
 }

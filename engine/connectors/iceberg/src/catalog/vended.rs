@@ -71,9 +71,9 @@ pub(super) fn storage(client: &Arc<Client>, table: Url, config: &Value, loaded: 
 fn options_in(config: &Value, loaded: &Value, now: TimestampMs) -> (Values, TimestampMs) {
     let location = format!("{}/", loaded["metadata"]["location"].as_str().unwrap_or_default());
     let credentials = loaded["storage-credentials"].as_array().into_iter().flatten();
-    let closest = credentials.max_by_key(|credential| {
-        credential["prefix"].as_str().filter(|prefix| location.starts_with(prefix)).map(str::len)
-    });
+    let matching =
+        credentials.filter(|it| it["prefix"].as_str().is_some_and(|it| location.starts_with(it)));
+    let closest = matching.max_by_key(|credential| credential["prefix"].as_str().map(str::len));
     let closest = &closest.unwrap_or(&Value::Null)["config"];
     let layers = [&config["defaults"], &config["overrides"], &loaded["config"], closest];
     let mut values = Values::new();

@@ -1,4 +1,4 @@
-//! Turns the keys of segments into position deletes, and checks that nobody else changes the rows.
+//! Turns the keys of segments into position deletes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,15 +8,13 @@ use rainstorm_core::{Error, Result};
 use roaring::RoaringBitmap;
 
 use super::index::{FileNumber, KeyIndex};
-use super::progress::Progress;
 use super::segment::Segment;
 use super::snapshot::FileChanges;
 use crate::catalog::Table;
 use crate::files::CONCURRENCY;
-use crate::scan::deletes::{Deletes, after_position_deletes, key_fields, read_keys};
+use crate::scan::deletes::{after_position_deletes, key_fields, read_keys};
 use crate::scan::plan::FileTask;
 use crate::spec::manifest::{Content, ContentFile};
-use crate::spec::metadata::{MAIN, Operation, Snapshot};
 use crate::write::deletes;
 use crate::write::names::Names;
 
@@ -113,57 +111,4 @@ pub(crate) fn live_count(task: &FileTask) -> Option<u64> {
         ] => task.file.rows.checked_sub(*rows),
         _ => None,
     }
-}
-
-/// Checks that other writers have only compacted the table since the sink's last commit. Returns a
-/// warning if that cannot be proved.
-pub(crate) async fn check_rows(
-    table: &Table,
-    tasks: &[FileTask],
-    last: &Progress,
-) -> Result<Option<String>> {
-    let changed = |how: String| {
-        Err(Error::Invalid(format!(
-            "another writer has changed its rows ({how}), so upserts cannot keep it equal to their \
-             input; roll it back to snapshot {} and resume, or start again with 'sink.replace-rows' = 'true'",
-            last.snapshot
-        )))
-    };
-    for snapshot in table.metadata.history(MAIN) {
-        if snapshot.id == last.snapshot {
-            return Ok(None);
-        } else if snapshot.sequence_number < last.sequence_number {
-            return changed(format!("it was rolled back to snapshot {}", snapshot.id));
-        } else if changes_rows(snapshot) {
-            return changed(format!("in snapshot {}", snapshot.id));
-        } else if snapshot.parent == Some(last.snapshot) {
-            return Ok(None);
-        }
-    }
-    let deletes = Deletes::new(table);
-    let mut count = 0;
-    for task in tasks {
-        count += match live_count(task) {
-            Some(count) => count,
-            None => deletes.live_rows(task).await?.map_or(0, |live| live.count_set_bits() as u64),
-        };
-    }
-    match last.rows {
-        Some(expected) if expected != count => changed(format!("it has {count} instead of {expected}")),
-        _ => Ok(Some(
-            "snapshots of another writer expired before the sink could check them; it assumes that \
-             they were compactions"
-                .to_owned(),
-        )),
-    }
-}
-
-fn changes_rows(snapshot: &Snapshot) -> bool {
-    let is_change = |key: &String| {
-        ["added-", "deleted-", "removed-"].iter().any(|it| key.starts_with(it))
-            && snapshot.count(key) != Some(0)
-    };
-    let is_empty =
-        snapshot.count("total-records").is_some() && !snapshot.summary.keys().any(is_change);
-    snapshot.operation() != Operation::Replace && !is_empty
 }

@@ -100,6 +100,11 @@ pub(crate) const MAINTENANCE: OptionSpec = OptionSpec::new(
     Boolean,
     "Compact files, merge manifests and expire snapshots. It is on for tables that Rainstorm created.",
 );
+pub(crate) const TAGS_UPSERTS: OptionSpec = OptionSpec::new(
+    "sink.tag-upserts",
+    Boolean,
+    "Tag the last commit of upserts, to detect changes by other engines. It is on with a REST catalog.",
+);
 
 /// Flink's options for upserts, which need a PRIMARY KEY.
 pub(crate) const UPSERT: [OptionSpec; 2] = [
@@ -164,6 +169,7 @@ pub(crate) static OPTIONS: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| {
         COMMIT_INTERVAL,
         REPLACE_ROWS,
         MAINTENANCE,
+        TAGS_UPSERTS,
         ACCEPT_DUPLICATES,
     ];
     [&[name, DATABASE, TABLE][..], &reading, &writing, &UPSERT, &PROPERTIES, &CATALOG_OPTIONS]

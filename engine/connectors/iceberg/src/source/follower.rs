@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::changes::{self, Change};
 use crate::catalog::{Table, TableHandle};
 use crate::options::{APPEND_ONLY, Version};
+use crate::scan::changes::{self, Change};
 use crate::scan::plan::ManifestCache;
 use crate::scan::reader::{Portion, Selection};
 use crate::spec::metadata::{Snapshot, SnapshotId};

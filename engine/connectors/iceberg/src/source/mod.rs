@@ -1,7 +1,6 @@
-//! The sources: [`bounded`] scans one snapshot, and [`follower`] emits the [`changes`] of each.
+//! The sources: [`bounded`] scans one snapshot, and [`follower`] emits the changes of each.
 
 mod bounded;
-mod changes;
 mod follower;
 
 use std::sync::Arc;

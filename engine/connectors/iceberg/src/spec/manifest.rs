@@ -248,7 +248,8 @@ pub(crate) fn encode(
         added_by: snapshot.id,
         files: statuses.map(|status| Some(with(status).count() as u64)),
         rows: statuses.map(|status| Some(with(status).map(|entry| entry.file.rows).sum())),
-        partitions: Some(summaries.collect()),
+        // Java compares the bounds of UUIDs as signed numbers, and would skip the manifest.
+        partitions: (!types.contains(&Type::Uuid)).then(|| summaries.collect()),
         first_row_id: None,
     };
     Ok((bytes, manifest))

@@ -36,6 +36,9 @@ pub(crate) enum Update {
         #[serde(flatten)]
         reference: Reference,
     },
+    RemoveSnapshotRef {
+        ref_name: &'static str,
+    },
     RemoveSnapshots {
         snapshot_ids: Vec<SnapshotId>,
     },
@@ -72,6 +75,7 @@ impl Update {
                 }
                 table.refs.insert(ref_name.to_owned(), reference);
             }
+            Self::RemoveSnapshotRef { ref_name } => _ = table.refs.remove(ref_name),
             Self::RemoveSnapshots { snapshot_ids } => {
                 table.snapshots.retain(|snapshot| !snapshot_ids.contains(&snapshot.id));
                 // A gap in the log would answer a time with the wrong snapshot.

@@ -1,10 +1,9 @@
 //! Writes rows into the data files of their partitions, within a bound on memory.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::{is_null, nullif, take_record_batch};
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
 use arrow::error::ArrowError;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rainstorm_core::batch::groups::group_rows;
@@ -14,13 +13,14 @@ use rainstorm_core::{Error, Result};
 use super::file::FileWriter;
 use super::names::Names;
 use crate::catalog::Table;
+use crate::columns::member;
 use crate::digest::encode_rows;
 use crate::files::{CONCURRENCY, Files};
 use crate::spec::datum::Datum;
 use crate::spec::manifest::ContentFile;
 use crate::spec::metadata::Metadata;
 use crate::spec::partition::{Partition, PartitionSpec, Transform};
-use crate::spec::schema::{Field, FieldId, Type};
+use crate::spec::schema::{Field, Type};
 
 pub(crate) const MEMORY_BYTES_MAX: usize = 128 << 20;
 /// A partition's rows wait until they have this size, because an encoder takes more than a few rows.
@@ -143,7 +143,7 @@ impl Layout {
         }
         let failed = |error: ArrowError| Error::compute("sort rows into partitions", error);
         let values = self.spec.fields.iter().map(|field| {
-            match source(&self.fields, rows.columns(), field.source_id) {
+            match member(&self.fields, rows.columns(), field.source_id) {
                 Some((kind, values)) => field.transform.apply(&values, kind),
                 // Only this transform can outlive its column.
                 None if field.transform == Transform::Void => {
@@ -167,19 +167,4 @@ impl Layout {
             .collect::<Result<_, _>>()
             .map_err(failed)
     }
-}
-
-/// Returns the type and the values of a column, or of a member of a struct.
-fn source<'a>(
-    fields: &'a [Field],
-    columns: &[ArrayRef],
-    id: FieldId,
-) -> Option<(&'a Type, ArrayRef)> {
-    fields.iter().zip(columns).find_map(|(field, column)| {
-        if field.id == id {
-            return Some((&field.kind, Arc::clone(column)));
-        }
-        let (kind, values) = source(field.kind.children(), column.as_struct_opt()?.columns(), id)?;
-        Some((kind, nullif(&values, &is_null(column).ok()?).ok()?))
-    })
 }

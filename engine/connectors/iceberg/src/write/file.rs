@@ -1,4 +1,4 @@
-//! Writes one Parquet file with field ids, and derives its statistics.
+//! Writes one Parquet file with field ids.
 
 use std::sync::Arc;
 
@@ -8,16 +8,15 @@ use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
 use parquet::basic::{LogicalType, Type as PhysicalType};
 use parquet::errors::{ParquetError, Result as ParquetResult};
-use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
-use parquet::file::statistics::Statistics as ChunkStatistics;
+use parquet::file::properties::EnabledStatistics;
 use parquet::schema::types::{SchemaDescriptor, Type as ParquetType, TypePtr};
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::{decimal_bytes, parquet_properties};
+use rainstorm_formats::parquet_properties;
 use tokio::io::AsyncWriteExt as _;
 
+use super::statistics::{Collector, misleads_readers};
 use crate::files::Files;
-use crate::spec::datum::Datum;
-use crate::spec::manifest::{ContentFile, PARQUET, Statistics};
+use crate::spec::manifest::{ContentFile, PARQUET};
 use crate::spec::schema::{Field, POSITION, Type, arrow_schema, find};
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
@@ -25,7 +24,7 @@ const UPLOAD_BYTES: usize = 8 << 20;
 
 pub(crate) struct FileWriter {
     url: String,
-    fields: Vec<Field>,
+    statistics: Collector,
     encoder: ArrowWriter<Vec<u8>>,
     upload: BufWriter,
     /// The size of the finished row groups.
@@ -41,10 +40,11 @@ impl FileWriter {
         let (store, path) = files.resolve(&url)?;
         let encoder = encoder(fields).map_err(|error| failed(&url, error))?;
         let upload = BufWriter::with_capacity(store, path, UPLOAD_BYTES);
-        Ok(Self { url, fields: fields.to_vec(), encoder, upload, bytes: 0 })
+        Ok(Self { url, statistics: Collector::new(fields), encoder, upload, bytes: 0 })
     }
 
     pub(crate) async fn write(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.statistics.add(rows);
         self.encoder.write(rows).map_err(|error| failed(&self.url, error))?;
         self.send().await
     }
@@ -74,7 +74,7 @@ impl FileWriter {
             format: PARQUET.to_owned(),
             rows: footer.file_metadata().num_rows() as u64,
             bytes: self.bytes as u64,
-            statistics: statistics(&footer, &self.fields),
+            statistics: self.statistics.finish(&footer),
             ..ContentFile::default()
         })
     }
@@ -82,15 +82,20 @@ impl FileWriter {
 
 fn encoder(fields: &[Field]) -> ParquetResult<ArrowWriter<Vec<u8>>> {
     let schema = arrow_schema(fields);
-    let root = ArrowSchemaConverter::new().schema_root("table").convert(&schema)?.root_schema_ptr();
+    let stored = ArrowSchemaConverter::new().schema_root("table").convert(&schema)?;
     let mut properties = parquet_properties();
-    for unique in fields.iter().filter(|field| field.id == POSITION) {
-        properties = properties.set_column_dictionary_enabled(unique.name.as_str().into(), false);
+    for column in stored.columns() {
+        let (id, path) = (column.self_type().get_basic_info().id(), column.path().clone());
+        if id == POSITION {
+            properties = properties.set_column_dictionary_enabled(path, false);
+        } else if find(fields, &|field| field.id == id && misleads_readers(&field.kind)).is_some() {
+            properties = properties.set_column_statistics_enabled(path, EnabledStatistics::None);
+        }
     }
     let options = ArrowWriterOptions::new()
         .with_properties(properties.build())
         .with_skip_arrow_metadata(true)
-        .with_parquet_schema(SchemaDescriptor::new(with_uuids(&root, fields)?));
+        .with_parquet_schema(SchemaDescriptor::new(with_uuids(&stored.root_schema_ptr(), fields)?));
     ArrowWriter::try_new_with_options(Vec::new(), schema, options)
 }
 
@@ -110,40 +115,4 @@ fn with_uuids(node: &TypePtr, fields: &[Field]) -> ParquetResult<TypePtr> {
         .with_repetition(info.repetition())
         .with_id(Some(info.id()));
     uuid.with_logical_type(Some(LogicalType::Uuid)).build().map(Arc::new)
-}
-
-fn statistics(footer: &ParquetMetaData, fields: &[Field]) -> Statistics {
-    let groups = footer.row_groups();
-    let offsets = groups.iter().map(|group| Some(group.columns().first()?.byte_range().0 as i64));
-    let mut all = Statistics { split_offsets: offsets.collect(), ..Statistics::default() };
-    for (leaf, column) in footer.file_metadata().schema_descr().columns().iter().enumerate() {
-        let id = column.self_type().get_basic_info().id();
-        let chunks = || groups.iter().map(|group| group.column(leaf));
-        all.sizes.insert(id, chunks().map(ColumnChunkMetaData::compressed_size).sum());
-        let field = find(fields, &|field| field.id == id).filter(|_| column.max_rep_level() == 0);
-        let Some(Field { kind, .. }) = field else { continue };
-        let nulls =
-            |chunk: &ColumnChunkMetaData| Some(chunk.statistics()?.null_count_opt()? as i64);
-        all.values.insert(id, chunks().map(ColumnChunkMetaData::num_values).sum());
-        all.nulls.extend(chunks().map(nulls).sum::<Option<_>>().map(|count| (id, count)));
-        let with_values = chunks().filter(|chunk| nulls(chunk) != Some(chunk.num_values()));
-        let bounds: Option<Vec<_>> = with_values.map(|it| bounds(it.statistics()?, kind)).collect();
-        let bounds = bounds.unwrap_or_default().concat();
-        all.lower.extend(bounds.iter().min().map(|bound| (id, bound.encode(kind))));
-        all.upper.extend(bounds.iter().max().map(|bound| (id, bound.encode(kind))));
-    }
-    all
-}
-
-fn bounds(chunk: &ChunkStatistics, kind: &Type) -> Option<[Datum; 2]> {
-    let decode = |bytes: &[u8]| match (chunk.physical_type(), kind) {
-        (PhysicalType::INT32 | PhysicalType::INT64, _) => Datum::decode(bytes, &Type::Long),
-        (_, Type::Float) => Some(Datum::float(f32::from_le_bytes(bytes.try_into().ok()?).into())),
-        (_, Type::Double) => Some(Datum::float(f64::from_le_bytes(bytes.try_into().ok()?))),
-        (_, Type::Decimal { .. }) => decimal_bytes::unscaled(bytes).map(Datum::Integer),
-        // Engines do not agree on the order of UUIDs, so these get no bounds.
-        _ => Datum::decode(bytes, kind),
-    };
-    let bounds = [decode(chunk.min_bytes_opt()?)?, decode(chunk.max_bytes_opt()?)?];
-    (!bounds.iter().any(Datum::is_nan)).then_some(bounds)
 }

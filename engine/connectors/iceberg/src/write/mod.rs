@@ -5,3 +5,4 @@ pub(crate) mod data;
 pub(crate) mod deletes;
 pub(crate) mod file;
 pub(crate) mod names;
+mod statistics;

@@ -18,14 +18,15 @@ use crate::commit::index::KeyIndex;
 use crate::commit::progress::{CheckpointId, Progress, RETENTION_MS};
 use crate::commit::segment::Segment;
 use crate::commit::snapshot::{self, Base, FileChanges, SnapshotSettings};
-use crate::commit::{ATTEMPTS_MAX, contended, upsert};
-use crate::options::{self, MAINTENANCE, REPLACE_ROWS, Values};
+use crate::commit::{ATTEMPTS_MAX, contended, foreign, upsert};
+use crate::options::{self, MAINTENANCE, REPLACE_ROWS, TAGS_UPSERTS, URI, Values};
 use crate::scan::plan::{self, ManifestCache};
 use crate::stored;
 use crate::write::names::{Owner, Stamp};
 
 type Output = BTreeMap<CheckpointId, Vec<Segment>>;
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Committer {
     handle: TableHandle,
     context: ConnectorContext,
@@ -34,6 +35,7 @@ pub(super) struct Committer {
     /// Whether the first commit removes all rows, and may be still to come.
     replaces_rows: bool,
     accepts_duplicates: bool,
+    tags_upserts: bool,
     maintenance: Option<bool>,
     manifests: ManifestCache,
     index: KeyIndex,
@@ -63,6 +65,8 @@ impl Committer {
             replaces_rows: options.boolean(&REPLACE_ROWS)?,
             accepts_duplicates: options.boolean(&ACCEPT_DUPLICATES)?,
             maintenance: options.is_set(&MAINTENANCE).then_some(options.boolean(&MAINTENANCE)?),
+            tags_upserts: options.boolean(&TAGS_UPSERTS)?
+                || (options.is_set(&URI) && !options.is_set(&TAGS_UPSERTS)),
             manifests: ManifestCache::default(),
             index: KeyIndex::default(),
             has_orphans: true,
@@ -198,7 +202,7 @@ impl Committer {
         let mut changes = if has_key {
             let tasks = plan::tasks(&kept, &table.metadata);
             if last.commits > 0 {
-                self.warnings.extend(upsert::check_rows(table, &tasks, &last).await?);
+                self.warnings.extend(foreign::check_rows(table, &tasks, &last).await?);
             }
             upsert::resolve(table, &tasks, &segments, &mut self.index, names).await?
         } else {
@@ -221,11 +225,12 @@ impl Committer {
             rows: if has_key { after.iter().map(upsert::live_count).sum() } else { None },
             is_finished: is_last,
         };
-        let updates = [
-            snapshot::updates(snapshot, &table.metadata),
-            progress.updates(&table.metadata, owner),
-        ];
-        if self.handle.commit(table, updates.concat()).await?.is_none() {
+        let mut updates = snapshot::updates(snapshot, &table.metadata);
+        updates.extend(progress.updates(&table.metadata, owner));
+        updates.extend(
+            foreign::tag_update(&table.metadata, &progress, self.tags_upserts).filter(|_| has_key),
+        );
+        if self.handle.commit(table, updates).await?.is_none() {
             return Ok(false);
         }
         self.has_orphans |= progress.attempt != last.attempt;

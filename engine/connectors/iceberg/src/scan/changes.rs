@@ -8,7 +8,7 @@ use arrow::buffer::BooleanBuffer;
 use rainstorm_core::{Error, Result};
 
 use crate::catalog::Table;
-use crate::digest::{Digest, digests};
+use crate::digest::{Digest, digests, encode_rows, hash};
 use crate::scan::deletes::Deletes;
 use crate::scan::plan::{FileTask, ManifestCache, live_manifests};
 use crate::scan::reader::{Portion, Selection};
@@ -19,11 +19,11 @@ use crate::spec::metadata::{Operation, Snapshot, SnapshotId};
 const NETTED_ROWS_MAX: u64 = 4 << 20;
 
 /// Rows of one file that are inserted or retracted.
-pub(super) struct Change {
-    pub(super) file: Arc<ContentFile>,
+pub(crate) struct Change {
+    pub(crate) file: Arc<ContentFile>,
     /// Which rows, or `None` for all.
-    pub(super) rows: Option<BooleanBuffer>,
-    pub(super) weight: i8,
+    pub(crate) rows: Option<BooleanBuffer>,
+    pub(crate) weight: i8,
 }
 
 impl Change {
@@ -38,7 +38,7 @@ fn or_all(rows: Option<BooleanBuffer>, file: &ContentFile) -> BooleanBuffer {
 
 /// Returns the changes that lead from one snapshot to another, with all retractions first. `None`
 /// stands for no rows.
-pub(super) async fn between(
+pub(crate) async fn between(
     table: &Table,
     (from, to): (Option<SnapshotId>, Option<&Snapshot>),
     selection: &Selection,
@@ -61,6 +61,28 @@ pub(super) async fn between(
         cancel_copies(table, selection, &mut changes).await?;
     }
     Ok(changes)
+}
+
+/// Returns whether data files have the rows of a snapshot. It reads only the files that differ.
+pub(crate) async fn have_rows_of(
+    table: &Table,
+    tasks: &[FileTask],
+    snapshot: &Snapshot,
+) -> Result<bool> {
+    let before = ManifestCache::default().tasks(table, Some(snapshot)).await?;
+    let selection = Selection::exact(table.metadata.schema().fields.clone(), Vec::new());
+    let mut sums = [0; 2];
+    for Change { file, rows, weight } in difference(&Deletes::new(table), &before, tasks).await? {
+        let sum = &mut sums[usize::from(weight > 0)];
+        let mut file = selection.open(table, &file, rows, Portion::WHOLE).await?;
+        while let Some(rows) = file.next().await? {
+            *sum = encode_rows(rows.columns())?
+                .iter()
+                .map(|row| hash(row.data()))
+                .fold(*sum, Digest::wrapping_add);
+        }
+    }
+    Ok(sums[0] == sums[1])
 }
 
 fn expired(id: SnapshotId) -> Error {
