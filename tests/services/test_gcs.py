@@ -115,3 +115,15 @@ def test_a_service_account_signs_its_own_token(rainstorm, service):
         token = request["authorization"].removeprefix("Bearer ")
         assert jwt.decode(token, key).claims["iss"] == "job@example.com"
     assert service.objects
+
+
+def test_a_checkpoint_directory_without_credentials_has_no_effect(rainstorm, service):
+    for name in ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN"]:
+        del rainstorm.environment[name]
+    script = """SET 'execution.checkpointing.dir' = 'gs://shop/checkpoints';
+      CREATE TEMPORARY TABLE b (id INT) WITH ('connector' = 'blackhole');
+      INSERT INTO b VALUES (1)"""
+    result = rainstorm.attempt("sql", "-c", script)
+    assert result.returncode == 0
+    assert "checkpoints are stored in SDFS" in result.stderr
+    assert not service.requests

@@ -120,6 +120,8 @@ async fn only_admins_use_the_credentials_and_files_of_the_nodes() {
         "'avro-confluent.url' = 'http://registry.invalid'",
         "'avro-confluent.ssl.keystore.location' = 'staff.csv'",
         "'s3.instance-credentials' = 'true'",
+        "'azure.instance-credentials' = 'true'",
+        "'gcs.instance-credentials' = 'true'",
         "'sslrootcert' = 'staff.csv'",
         "'debezium.database.sslrootcert' = 'staff.csv'",
         "'url' = 'jdbc:postgresql://database.invalid/d'",

@@ -93,7 +93,23 @@ impl Locations {
     pub fn requested(&self, name: &str, settings: &Options) -> Option<(s3::S3Store, Path)> {
         let directory = s3::qualified_path(settings.get(DIRECTORY)?)?;
         let steps = Path::from(format!("{directory}/{name}/steps"));
-        Some((self.storage.s3(settings).qualified(), steps))
+        (!Self::is_ignored(settings)).then(|| (self.storage.s3(settings).qualified(), steps))
+    }
+
+    /// Returns whether settings name a directory on Azure or Google, but neither they nor the environment
+    /// configure that service. Release 0.2.0 ran such scripts, with their checkpoints in SDFS.
+    #[doc(hidden)]
+    pub fn is_ignored(settings: &Options) -> bool {
+        let service =
+            settings.get(DIRECTORY).and_then(|url| s3::Service::of_scheme(url.split(':').next()?));
+        let prefixes: &[&str] = match service {
+            Some(s3::Service::Azure) => &["AZURE_STORAGE_"],
+            Some(s3::Service::Google) => &["GOOGLE_APPLICATION_", "GOOGLE_OAUTH_"],
+            _ => return false,
+        };
+        let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        !settings.keys().any(|key| s3::Service::of_option(key) == service)
+            && !variables.any(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)))
     }
 
     /// Returns the `steps` directory of a script, and makes it reachable. A name stays where its

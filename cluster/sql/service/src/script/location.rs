@@ -66,6 +66,12 @@ impl ScriptRun {
 
     /// Warns if `execution.checkpointing.dir` does not apply.
     pub(super) async fn warn_of_location(&self, events: &Events) -> Result<(), Stop> {
+        let is_in_sdfs = self.location.steps == steps_in_sdfs(&self.name);
+        if is_in_sdfs && Locations::is_ignored(&self.location.settings) {
+            let text = "execution.checkpointing.dir has no effect without credentials for its \
+                        service: checkpoints are stored in SDFS";
+            return send(events, Event::Warning(text.to_owned())).await;
+        }
         if !self.location.is_held_back {
             return Ok(());
         }
