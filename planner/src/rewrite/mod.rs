@@ -52,6 +52,7 @@ pub(crate) use self::overrides::generated_names::last_taken_number;
 pub(crate) use self::overrides::prune_projections::Inlined;
 use self::overrides::prune_projections::PruneProjections;
 use self::overrides::push_down_filters::PushDownFilters;
+pub(crate) use self::overrides::push_down_filters::keep_all_groups;
 pub(crate) use self::overrides::simplify::Simplify;
 use self::overrides::unnest_keys;
 pub(crate) use self::top_n::{first_rows, needs_top_n};

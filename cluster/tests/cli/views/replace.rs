@@ -48,6 +48,23 @@ async fn dependents_and_subscribers_get_the_difference() {
 }
 
 #[tokio::test]
+async fn a_having_condition_on_the_keys_changes_without_reading_the_input() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let query = |having: &str| format!("AS SELECT k, SUM(n) AS n FROM t GROUP BY k {having}");
+    cluster.sql("CREATE TABLE t (k INT, n INT); INSERT INTO t VALUES (1, 1), (2, 1), (9, 1)").await;
+    cluster.sql(&format!("CREATE MATERIALIZED VIEW v {}", query("HAVING k > 1"))).await;
+    for (having, rows) in [("HAVING k > 5", &["9,1"][..]), ("HAVING k < 5", &["1,1", "2,1"])] {
+        let alter = format!("ALTER MATERIALIZED VIEW v {}", query(having));
+        let plan = cluster.sql(&format!("EXPLAIN {alter}")).await;
+        assert_eq!(plan, ["kept: the position in table 't'", "kept: the state of GROUP BY k"]);
+        assert_eq!(cluster.sql(&format!("{alter}; SELECT * FROM v")).await, rows);
+    }
+    cluster.sql(&format!("CREATE MATERIALIZED VIEW w {}", query(""))).await;
+    let alter = format!("ALTER MATERIALIZED VIEW w KEEP STATE {}", query("HAVING k > 5"));
+    assert_eq!(cluster.sql(&format!("{alter}; SELECT * FROM w")).await, ["9,1"]);
+}
+
+#[tokio::test]
 async fn a_replacement_that_fails_or_is_refused_changes_nothing() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
     cluster.sql(TOTALS).await;

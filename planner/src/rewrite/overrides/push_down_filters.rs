@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
@@ -21,7 +21,7 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use crate::infer::{FILTERS_ABOVE_STATE, choose};
 use crate::inspect::Lineage;
 use crate::normalize::nondeterministic::nondeterministic_calls;
-use crate::rewrite::Inlined;
+use crate::rewrite::{Inlined, can_fail};
 
 /// DataFusion's `PushDownFilter`, restricted to the cases in which it is correct.
 #[derive(Debug, Default)]
@@ -205,6 +205,30 @@ fn is_about_no_column_of_groups(plan: &LogicalPlan) -> bool {
         && split_conjunction(&filter.predicate)
             .into_iter()
             .any(|condition| condition.column_refs().is_empty())
+}
+
+/// Chooses to leave filters above aggregations if a view has a HAVING condition on its keys alone. All
+/// groups are then stored, and a later version of the view can change the condition. That is not done
+/// if the condition may protect an aggregate from rows on which it fails.
+pub(crate) fn keep_all_groups(view: &LogicalPlan) -> Result<()> {
+    let mut has_condition = false;
+    let may_fail = view.exists(|node| {
+        if let LogicalPlan::Filter(filter) = node
+            && let LogicalPlan::Aggregate(groups) = &*filter.input
+        {
+            let keys = &groups.schema.columns()[..groups.group_expr_len()?];
+            let is_on_keys = |part: &Expr| part.column_refs().iter().all(|it| keys.contains(it));
+            has_condition |= split_conjunction(&filter.predicate).into_iter().any(is_on_keys);
+        }
+        let LogicalPlan::Aggregate(groups) = node else { return Ok(false) };
+        let mut parts = groups.group_expr.iter().chain(&groups.aggr_expr);
+        Ok(parts.any(|part| can_fail(part, groups.input.schema())))
+    })?;
+    if has_condition && !may_fail {
+        let [subject, groups, _] = FILTERS_ABOVE_STATE;
+        choose(subject, &|| Some(groups.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns whether a filter has been chosen to stay above an aggregation or a join, so that a view can

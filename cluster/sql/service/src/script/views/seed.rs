@@ -88,7 +88,7 @@ impl Scripts {
         let stored = StoredBuild { scripts: self, build: &build, timeline: Some(timeline) };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
         let mut best: Option<Candidate> = None;
-        for choices in choices_for(original.checkpoint.as_ref()) {
+        for choices in choices_for(original.checkpoint.as_ref(), keeps_state) {
             let planned =
                 Box::pin(self.planner.plan_with(&definitions, &request, Some(&choices))).await;
             let next = match (planned, &best) {
@@ -312,9 +312,13 @@ pub(super) fn seed_directory(build: &str) -> Path {
 
 /// Returns the choices with which a draft is planned: those of its original, and then the same with
 /// filters at other places.
-fn choices_for(checkpoint: Option<&Manifest>) -> Vec<PlanChoices> {
+fn choices_for(checkpoint: Option<&Manifest>, keeps_state: bool) -> Vec<PlanChoices> {
     let [subject, values @ ..] = FILTERS_ABOVE_STATE;
-    let own = checkpoint.map(|manifest| manifest.choices.clone()).unwrap_or_default();
+    let mut own = checkpoint.map(|manifest| manifest.choices.clone()).unwrap_or_default();
+    if keeps_state && checkpoint.is_some() {
+        // Below its aggregation, a HAVING condition would not apply to the stored groups.
+        own.entry(subject.to_owned()).or_insert_with(|| values[0].to_owned());
+    }
     let other = |value: Option<&str>| {
         let mut choices = own.clone();
         choices.remove(subject);
