@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 from broker import kafka_broker
+from iceberg_catalog import Catalog, Table
 from mysql import mysql_server, stopped_mysql
 from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
-from seaweedfs import SeaweedFs
+from seaweedfs import SeaweedFs, isolated
 from sharing import SharedServers
 
 # A test mostly waits for checkpoints, timeouts and restarts.
@@ -50,6 +51,19 @@ def own_broker(tmp_path_factory):
 @pytest.fixture(scope="session")
 def s3(shared):
     return shared.get("s3", lambda directory: closing(SeaweedFs(directory)))
+
+
+@pytest.fixture(scope="session")
+def iceberg(shared, s3):
+    return shared.get("iceberg", lambda directory: closing(Catalog(directory, s3)))
+
+
+@pytest.fixture
+def lake(iceberg, rainstorm, s3):
+    """An Iceberg table that does not exist yet."""
+    rainstorm.environment = isolated(rainstorm.environment, s3.endpoint)
+    rainstorm.environment["AWS_EC2_METADATA_DISABLED"] = "true"
+    return Table(iceberg)
 
 
 @pytest.fixture

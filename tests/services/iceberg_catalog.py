@@ -128,7 +128,7 @@ class Catalog:
         if response.status >= 300:
             kinds = {404: LookupError, 409: ConflictError, 410: FileNotFoundError}
             kind = kinds.get(response.status, RuntimeError)
-            raise kind(f"{path}: {response.status} {content.decode(errors='replace')[:2000]}")
+            raise kind(f"{path}: {response.status} {content.decode(errors='replace')}")
         return json.loads(content, object_hook=from_json)
 
     def pyiceberg(self) -> Any:
