@@ -19,7 +19,8 @@ MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "mem
 MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
 MEASURES += ["views", "timeline", "many-views", "catalog", "kafka-view", "replace", "source"]
-MEASURES += ["subscribers", "python", "tpch", "tables", "s3", "masters", "sdfs"]
+MEASURES += ["subscribers", "python", "tpch", "tables", "iceberg", "iceberg-commits"]
+MEASURES += ["s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
 WORKER_COUNTS = ["2", "4", "8", "16"]
 TPCH_QUERIES = [f"q{number}" for number in range(1, 23)]
@@ -33,6 +34,7 @@ SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
 SIZES |= {"json-functions": 1, "postgres": 0.2, "views": 0.1, "tables": 0.005, "s3": 3}
 SIZES |= {"masters": 0.1, "timeline": 0.01, "many-views": 0.0001, "kafka-view": 1}
 SIZES |= {"worker-cpu": 10, "relay": 1, "replace": 10, "subscribers": 0.0001, "python": 0.5}
+SIZES |= {"iceberg": 3, "iceberg-upserts": 1, "iceberg-commits": 0.001, "iceberg-keys": 0.1}
 MAX_CHECK_EVENTS = 1_000_000
 
 DESCRIPTION = """Compares Rainstorm with DuckDB and Flink on Nexmark, and takes further measures.
@@ -176,7 +178,7 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     for flag, value, text in [
         ("--seconds", 10, "for views, timeline, many-views and source: each run's length"),
         ("--updates", 50_000, "for views: updates per second"),
-        ("--rows-per-tick", 200, "for tables: lower it for a debug build"),
+        ("--rows-per-tick", 200, "for tables and iceberg-commits: lower it for a debug build"),
     ]:
         add(flag, type=positive, default=value, metavar="N", help=f"{text}; default: {value}")
 

@@ -378,3 +378,9 @@ def test_tpch_views_have_the_rows_of_duckdb_after_a_refresh(measured):
     figures = measured("tpch", "--tpch-scale", "0.01", "--tpch-queries", "q1,q13")
     assert [case.split(":")[0] for case in figures][::2] == ["q1", "q13", "geometric mean"]
     assert all(it.values[0] > 0 for it in figures.values())
+
+
+def test_an_iceberg_table_has_the_sums_of_duckdb_after_many_commits(measured):
+    figures = measured("iceberg-commits", "--events", "30000")
+    assert figures["ms for each commit"].details == "30 commits"
+    assert [it.values[0] > 0 for it in figures.values()] == [True] * 4

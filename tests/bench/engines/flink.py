@@ -3,6 +3,7 @@
 import os
 import re
 import subprocess
+from collections.abc import Sequence
 from contextlib import closing
 from functools import cached_property
 from pathlib import Path
@@ -29,6 +30,8 @@ SETTINGS = [
     "table.exec.mini-batch.allow-latency=2 s",
     "table.exec.mini-batch.size=50000",
     "table.exec.sink.upsert-materialize=NONE",
+    # Iceberg's older sink needs Kryo, which cannot copy its results with this class path.
+    "table.exec.iceberg.use-v2-sink=true",
     "table.local-time-zone=UTC",
     "taskmanager.memory.managed.size=512 mb",
     "restart-strategy.type=none",
@@ -81,12 +84,19 @@ class Flink:
         script = source(events) + query.definitions + query.insert
         for pattern, replacement in DIALECT.items():
             script = re.sub(pattern, replacement, script)
-        script = script.replace("${SIDE}", str(events.side))
+        return self.run_script(script.replace("${SIDE}", str(events.side)), directory, copy)
+
+    def run_script(
+        self, script: str, directory: Path, copy: TextIO | None = None, jars: Sequence[Path] = ()
+    ) -> Usage:
+        """Runs a script that ends with an INSERT. `jars` are folders of further libraries."""
+        class_path = os.pathsep.join([self.class_path, *(f"{folder}/*" for folder in jars)])
         (directory / "job.sql").write_text(script.replace("${OUTPUT}", str(directory / "output")))
         heap = memory_mib() // 2
         java = ["java", f"-Xmx{heap}m", f"-Xms{min(heap, INITIAL_HEAP_MIB)}m"]
         java += ["-XX:+UseParallelGC", "-XX:+UseTransparentHugePages", "-Xlog:disable"]
-        java += [f"-Djava.io.tmpdir={directory}", "-Dlog4j2.level=OFF", "-cp", self.class_path]
+        java += [f"-Djava.io.tmpdir={directory}", "-Dlog4j2.level=OFF", "-cp", class_path]
+        java += [f"--add-opens=java.base/java.{it}=ALL-UNNAMED" for it in ("lang", "nio", "util")]
         settings = [
             *SETTINGS,
             f"execution.checkpointing.interval={self.options.checkpoint_interval}",
