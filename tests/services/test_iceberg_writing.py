@@ -110,13 +110,13 @@ def test_a_table_of_java_is_partitioned_by_uuid_and_fixed(lake, original, rainst
             assert lake.rows(column=column, equals=value) == [row], column
 
 
-def test_pyiceberg_reads_partitions_of_fixed_values(lake, original, rainstorm):
-    """Java 1.12 encodes them differently. It cannot read ours, and PyIceberg cannot read Java's."""
+def test_partitions_by_fixed_values_are_refused(lake, original, rainstorm):
+    """Java 1.12 and PyIceberg encode them differently, so one could not read the manifests."""
     lake.create(SCHEMA, fx="identity")
-    rainstorm.sql(f"""{original} CREATE TEMPORARY TABLE t ({DECLARED}) {lake.options()};
+    message = rainstorm.error(f"""{original} CREATE TEMPORARY TABLE t ({DECLARED}) {lake.options()};
         INSERT INTO t SELECT * FROM original""")
-    assert {file.partition[0] for file in files_of(lake)} == {*COLUMNS["fx"][1:], None}
-    assert lake.python_rows() == in_pyiceberg(ROWS)
+    assert "fixed column are not supported" in message
+    assert lake.snapshots() == []
 
 
 def test_small_integers_nanoseconds_and_nan_are_written(lake, rainstorm):

@@ -51,6 +51,10 @@ public class CatalogServer extends HttpServlet {
         if (error instanceof CommitFailedException || error instanceof ValidationException) {
             return 409;
         }
+        // An expiry that is retried after another writer's still counts the snapshots that are gone.
+        if (String.valueOf(error.getMessage()).startsWith("arraySize cannot be negative")) {
+            return 409;
+        }
         if (error instanceof NotFoundException || error instanceof NoSuchKeyException) {
             return 410;
         }
