@@ -1,8 +1,10 @@
 """Catalogs, views and sinks over Iceberg tables in a directory."""
 
 import json
+import re
 from contextlib import closing
 from datetime import datetime, timedelta
+from pathlib import Path
 
 import pytest
 from api import Api
@@ -211,3 +213,35 @@ def test_a_restored_cluster_leaves_the_table_alone(rainstorm, api, tmp_path_fact
         result = restored.attempt("restore", backup, "--data", "m1")
     assert "view s is suspended: it writes to file://" in result.stderr
     assert "view v" not in result.stderr
+
+
+def test_a_renamed_sink_keeps_its_table_and_its_changes_when_it_is_replaced(api):
+    api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2);
+        CREATE SINK s FROM t WITH ({LAKE})""")
+    api.sql("DELETE FROM t WHERE id = 1; ALTER SINK s RENAME TO copy")
+    api.sql(f"CREATE OR REPLACE SINK copy FROM t WITH ({LAKE}, 'sink.maintenance' = 'false')")
+    api.sql("FLUSH")
+    assert rows(api, "lake.db.s") == [[2]]
+    assert "lacks any changes" in api.run("DROP SINK copy").text
+
+
+def test_no_part_of_a_definition_is_dropped_silently(rainstorm, api):
+    create = "CREATE TABLE lake.db.f (f DOUBLE, PRIMARY KEY (f) NOT ENFORCED)"
+    assert "cannot store a PRIMARY KEY" in rainstorm.error(create)
+    assert api.sql(f"""CREATE TABLE lake.db.t {KEYED} PARTITIONED BY (n)
+          WITH ('sink.maintenance' = 'false');
+        SHOW TABLES FROM lake.db""") == [["t", "table", "iceberg"]]
+    assert metadata(rainstorm, "t")["properties"]["rainstorm.maintenance"] == "false"
+    api.sql("INSERT INTO lake.db.t PARTITION (n = 7) SELECT 1")
+    assert rows(api, "lake.db.t") == [[1, 7]]
+    append = api.run(f"CREATE TABLE t (id INT, n INT) WITH ({LAKE}); INSERT INTO t VALUES (1, 8)")
+    assert "declare a PRIMARY KEY" in append.text
+
+
+@pytest.mark.parametrize(
+    ("page", "expected"), [("README.md", [["rice", 5], ["tea", 4]]), ("catalogs.md", [[8]])]
+)
+def test_the_examples_of_the_manual(rainstorm, page, expected):
+    text = (Path(__file__).parents[2] / "docs/iceberg" / page).read_text()
+    blocks = re.findall(r"```sql service\n(.*?)```", text, re.S)
+    assert [list(row.values()) for block in blocks for row in rainstorm.sql(block)] == expected

@@ -31,6 +31,7 @@ pub(crate) fn external_table(
         None => describe(&table).map_err(|error| error.or_at(name.span))?,
     };
     scope::note_external(key, &found);
+    table.partitioned_by.clone_from(&found.partitioned_by);
     add_found(&mut table, found, name.span)?;
     Ok(Some(table))
 }
@@ -70,6 +71,7 @@ pub(super) fn as_written(table: &TableDefinition) -> Option<InferredTable> {
     found
         .columns
         .extend(written.physical_columns().map(|it| (it.name.clone(), it.declared.clone())));
+    found.partitioned_by.clone_from(&written.partitioned_by);
     if !written.primary_key.is_empty() {
         found.options.insert(PRIMARY_KEY.to_owned(), written.primary_key.join(";"));
     }

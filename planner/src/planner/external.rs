@@ -55,7 +55,16 @@ impl ScriptPlanner<'_> {
             (Some(catalog), ExternalCommand::List(database)) => {
                 let names = infer::list_catalog(&catalog, database.as_deref());
                 let mut names = names.map_err(|error| error.or_at(name.span))?;
+                let prefix = format!("{}.{}.", catalog.name, database.as_deref().unwrap_or(""));
+                names.extend(self.steps.iter().filter_map(|timed| {
+                    let Step::Pipeline(PipelineStep::CreateExternal { table, .. }) = &timed.step
+                    else {
+                        return None;
+                    };
+                    table.name.strip_prefix(&prefix).map(str::to_owned)
+                }));
                 names.sort_unstable();
+                names.dedup();
                 let table = |name| [name, "table".to_owned(), catalog.connector.clone()];
                 Step::Rows(match database {
                     Some(_) => {
@@ -264,6 +273,10 @@ impl ScriptPlanner<'_> {
     ) -> Result<(), SqlErrors> {
         if table.columns.iter().any(Column::is_computed) || !table.defaults().is_empty() {
             return Err(not_external("a computed column or a DEFAULT", create.name.span).into());
+        }
+        if table.comment.is_some() || table.columns.iter().any(|column| column.comment.is_some()) {
+            let message = "comments are not stored in an external catalog".to_owned();
+            self.push(Step::Warning { message });
         }
         infer::note_written(&table);
         let if_not_exists = create.mode.if_not_exists;

@@ -9,7 +9,8 @@ use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
 use crate::catalog::{
-    Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget, TableDefinition,
+    CATALOG_TABLE, Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget,
+    TableDefinition,
 };
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::privileges::is_visible;
@@ -17,6 +18,7 @@ use crate::script::{JobPlan, PipelineStep, Step, ViewAction};
 use crate::settings::{Settings, TimelineUse};
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
+    TableOption,
 };
 use crate::types::identifier_sql;
 use crate::{define, parse};
@@ -38,7 +40,7 @@ impl ScriptPlanner<'_> {
             self.push(Step::Done { message });
             return Ok(());
         }
-        let (sink, job) = self.define_sink(create)?;
+        let (sink, job) = self.define_sink(&with_table_of(create, old.as_ref()))?;
         if let Some(old) = old {
             if let Some(kept) = continued(&old, &sink) {
                 let change = if kept.table == old.table { "is unchanged" } else { "altered" };
@@ -56,9 +58,13 @@ impl ScriptPlanner<'_> {
                 return Ok(());
             }
             self.push_view_step(&old, ViewAction::Remove);
-            let message = format!(
+            let mut message = format!(
                 "{old} starts again with all rows; what it has written so far is not removed"
             );
+            if sink.table.is_sink_into_catalog() {
+                message += ", not even the rows that were deleted since its last commit, unless it \
+                            has 'sink.replace-rows' = 'true'";
+            }
             self.push(Step::Warning { message });
         }
         self.build(&sink, 1, false);
@@ -214,6 +220,22 @@ impl ScriptPlanner<'_> {
         let ids = sinks.filter_map(|sink| Some(sink.view_id()?.to_owned())).collect();
         self.push(Step::Pipeline(PipelineStep::ShowSinks(ids)));
     }
+}
+
+/// Gives a statement the table of the sink that it replaces, unless it names one. The default would be
+/// another table if the sink has been renamed.
+fn with_table_of(create: &CreateSink, old: Option<&MaterializedView>) -> CreateSink {
+    let mut create = create.clone();
+    let given = |key: &str| create.options.iter().find(|it| it.key == key).map(|it| &it.value);
+    if let Some(mut target) = old.and_then(|old| old.table.sink_target())
+        && given("connector") == Some(&target.connector)
+        && given(CATALOG_TABLE).is_none()
+        && let Some((key, value)) = target.options.remove_entry(CATALOG_TABLE)
+    {
+        let span = create.name.span;
+        create.options.push(TableOption { key, value, key_span: span, value_span: span });
+    }
+    create
 }
 
 /// Returns the default freshness of a sink whose connector commits rarely.

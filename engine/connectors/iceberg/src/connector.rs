@@ -12,12 +12,13 @@ use rainstorm_core::connector::{
     TableOptions,
 };
 use rainstorm_core::graph::{SinkSpec, SourceSpec};
-use rainstorm_core::option::{OptionResult, OptionSpec, Options};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, Options};
 use rainstorm_formats::is_comparison;
 
 use crate::options::{
-    APPEND_ONLY, AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, MONITOR_INTERVAL, NAME,
-    OPTIONS, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG, URI, Values, WAREHOUSE,
+    AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, MAINTENANCE, MONITOR_INTERVAL, NAME,
+    OPTIONS, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG, TAGS_UPSERTS, URI, Values,
+    WAREHOUSE,
 };
 use crate::{listing, options, sink, source};
 
@@ -40,9 +41,25 @@ impl Connector for Iceberg {
         &OPTIONS
     }
 
+    fn refusal(&self, key: &str, _options: &Values) -> Option<OptionError> {
+        let instead = match key {
+            "write-parallelism" => "use 'sink.parallelism'",
+            "overwrite-enabled" => "'sink.replace-rows' replaces all rows",
+            "start-tag"
+            | "start-snapshot-timestamp"
+            | "starting-strategy"
+            | "end-tag"
+            | "end-snapshot-id" => {
+                "a stream begins with all rows or after 'start-snapshot-id', and does not end"
+            }
+            _ => return None,
+        };
+        Some(OptionError::about(key, format_args!("is not supported: {instead}")))
+    }
+
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
         let bounded = Capabilities::of_source(self, table)?.bounded;
-        let only_inserts = bounded || Options::new(&table.options).boolean(&APPEND_ONLY)?;
+        let only_inserts = bounded || options::is_append_only(&Options::new(&table.options))?;
         let source = if only_inserts { SourceMode::Insert } else { SourceMode::Changelog };
         Ok(Capabilities { source: Some(source), sink: Some(SinkMode::Upsert), bounded })
     }
@@ -91,8 +108,12 @@ impl Connector for Iceberg {
     }
 
     fn is_for_connection(&self, key: &str) -> bool {
+        // The last two do not affect the rows either, so a sink continues when they change.
         ![WAREHOUSE.key, CATALOG_TYPE.key].contains(&key)
-            && CATALOG_OPTIONS.iter().any(|option| option.matches(key))
+            && CATALOG_OPTIONS
+                .iter()
+                .chain(&[MAINTENANCE, TAGS_UPSERTS])
+                .any(|option| option.matches(key))
     }
 
     fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {

@@ -10,6 +10,7 @@ use crate::catalog::{TableHandle, connect};
 use crate::columns::sql_type;
 use crate::options::{TABLE, Values, Version};
 use crate::sink::Target;
+use crate::spec::partition::Transform;
 
 pub(crate) async fn namespaces(
     options: &Values,
@@ -26,7 +27,7 @@ pub(crate) async fn tables(
     connect(options, context)?.tables(namespace).await
 }
 
-/// Returns the columns and the identifier fields of a table.
+/// Returns the columns, the partition columns and the identifier fields of a table.
 pub(crate) async fn describe(values: &Values, context: &ConnectorContext) -> Result<InferredTable> {
     let options = Options::new(values);
     let handle =
@@ -36,6 +37,11 @@ pub(crate) async fn describe(values: &Values, context: &ConnectorContext) -> Res
     let (_, schema) = table.at(&Version::of(&options)?).map_err(named)?;
     let mut found = InferredTable::default();
     found.columns = schema.fields.iter().map(|it| (it.name.clone(), sql_type(&it.kind))).collect();
+    let spec = table.metadata.spec(table.metadata.default_spec_id).map_err(Error::Invalid)?;
+    for field in spec.fields.iter().filter(|field| field.transform == Transform::Identity) {
+        let column = schema.fields.iter().find(|column| column.id == field.source_id);
+        found.partitioned_by.extend(column.map(|column| column.name.clone()));
+    }
     let key = schema.fields.iter().filter(|field| schema.identifier_field_ids.contains(&field.id));
     let key: Vec<_> = key.map(|field| field.name.as_str()).collect();
     let is_whole = !key.is_empty() && key.len() == schema.identifier_field_ids.len();
@@ -48,6 +54,13 @@ pub(crate) async fn describe(values: &Values, context: &ConnectorContext) -> Res
 /// Creates an empty table. Returns false if it exists.
 pub(crate) async fn create(table: &TableOptions, context: &ConnectorContext) -> Result<bool> {
     let target = Target::new(table, context)?;
+    if !target.stores_key() {
+        return Err(Error::Invalid(
+            "Iceberg cannot store a PRIMARY KEY with a float or a nested column; declare such a key on \
+             a table with 'connector' = 'iceberg'"
+                .to_owned(),
+        ));
+    }
     let created = async {
         let handle = &target.handle;
         Ok(handle.catalog.load(&handle.name).await?.is_none() && target.create().await?)

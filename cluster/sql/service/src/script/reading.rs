@@ -376,7 +376,8 @@ impl Scripts {
         loop {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let view = catalog.exact_table(name).filter(|view| view.is_materialized_view());
-            let Some(view) = view.and_then(|view| view.managed()) else { return Ok(None) };
+            let found = view.and_then(|view| Some((view.kind_of_view(), view.managed()?)));
+            let Some((kind, view)) = found else { return Ok(None) };
             if self.read(timeline, &[view], &reader, false).await?.warning.is_none()
                 && self.await_publication(timeline, name, catalog, at).await?
             {
@@ -384,7 +385,7 @@ impl Scripts {
             }
             if self.is_out_of_service(name, catalog, at) {
                 return Ok(Some(format!(
-                    "materialized view '{name}' lacks some writes, because it or one of its inputs \
+                    "{kind} '{name}' lacks some writes, because it or one of its inputs \
                      is not running"
                 )));
             }

@@ -51,6 +51,11 @@ pub(crate) fn is_pinned(values: &Values) -> bool {
     !matches!(Version::of(&Options::new(values)), Ok(Version::Branch(_)))
 }
 
+/// Returns whether a stream has only insertions. One that skips the first rows could not retract them.
+pub(crate) fn is_append_only(options: &Options) -> OptionResult<bool> {
+    Ok(options.boolean(&APPEND_ONLY)? || options.is_set(&START_SNAPSHOT))
+}
+
 pub(crate) fn commit_interval(values: &Values) -> OptionResult<Duration> {
     Ok(Options::new(values).duration(&COMMIT_INTERVAL)?.unwrap_or_default())
 }

@@ -66,6 +66,11 @@ pub(crate) const APPEND_ONLY: OptionSpec = OptionSpec::new(
     "Follow the table as a stream of insertions, and fail if it loses a row.",
 )
 .or("false");
+pub(crate) const START_SNAPSHOT: OptionSpec = OptionSpec::new(
+    "start-snapshot-id",
+    Integer,
+    "Stream only the rows that are added after this snapshot. It implies `streaming.append-only`.",
+);
 pub(crate) const MONITOR_INTERVAL: OptionSpec =
     OptionSpec::new("monitor-interval", Duration, "How often a stream looks for new snapshots.")
         .or("10 s");
@@ -152,7 +157,7 @@ pub(crate) static CATALOG_OPTIONS: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| 
     all.extend([AUTH_TYPE, SIGV4, SIGNING_NAME, SIGNING_REGION]);
     all.extend(SIGNING_KEYS.iter().chain(&STORAGE_ALIASES).map(|pair| pair.0));
     all.extend(CLOUD_OPTIONS);
-    let ignored = ["io-impl", "property-version", "cache-enabled"];
+    let ignored = ["io-impl", "property-version", "cache-enabled", "clients"];
     all.extend(ignored.map(|key| string(key, "Accepted for Flink's scripts, and ignored.")));
     all
 });
@@ -161,7 +166,8 @@ pub(crate) static CATALOG_OPTIONS: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| 
 pub(crate) static OPTIONS: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| {
     let name =
         string("catalog-name", "The catalog whose options apply if the table has no address.");
-    let reading = [SNAPSHOT_ID, AS_OF, TAG, BRANCH, STREAMING, APPEND_ONLY, MONITOR_INTERVAL];
+    let reading =
+        [SNAPSHOT_ID, AS_OF, TAG, BRANCH, STREAMING, APPEND_ONLY, START_SNAPSHOT, MONITOR_INTERVAL];
     let writing = [
         FORMAT_VERSION,
         LOCATION,

@@ -11,7 +11,8 @@ use crate::columns::{iceberg_type, sql_type};
 use crate::commit::{ATTEMPTS_MAX, contended};
 use crate::maintenance::expiry::{AGE_MAX, SNAPSHOTS_MIN};
 use crate::options::{
-    self, AS_OF, BRANCH, FORMAT_VERSION, PARTITIONING, PROPERTIES, SNAPSHOT_ID, TAG, UPSERT,
+    self, AS_OF, BRANCH, FORMAT_VERSION, MAINTENANCE, PARTITIONING, PROPERTIES, SNAPSHOT_ID, TAG,
+    UPSERT,
 };
 use crate::spec::Checked;
 use crate::spec::metadata::{MAIN, Properties};
@@ -78,6 +79,11 @@ impl Target {
         })
     }
 
+    /// Returns whether a table that is created has the PRIMARY KEY as its identifier fields.
+    pub(crate) fn stores_key(&self) -> bool {
+        self.definition.schema.identifier_field_ids.len() == self.key.len()
+    }
+
     /// Creates the table. Returns false if it exists.
     pub(crate) async fn create(&self) -> Result<bool> {
         check_types(&self.definition.schema, self.definition.format_version)
@@ -138,7 +144,18 @@ pub(super) fn check_writable(table: &Table) -> Result<()> {
             spec.id == metadata.default_spec_id
                 || spec.fields.iter().any(|field| matches!(field.transform, Transform::Unknown(_)))
         });
-        specs.map(|spec| metadata.partition_types(spec)).try_for_each(|types| types.map(drop))
+        for spec in specs {
+            // Java and PyIceberg cannot read each other's manifests with such values.
+            let mut fields = spec.fields.iter().zip(metadata.partition_types(spec)?);
+            if fields.any(|(it, kind)| {
+                it.transform == Transform::Identity && matches!(kind, Type::Fixed(_))
+            }) {
+                return Err(
+                    "partitions by the value of a fixed column are not supported".to_owned()
+                );
+            }
+        }
+        Ok(())
     };
     check().map_err(|reason| Error::Invalid(format!("cannot write to it: {reason}")))
 }
@@ -186,6 +203,9 @@ fn properties(options: &Options) -> OptionResult<Properties> {
             return Err(OptionError::invalid_value(key, value, "parquet"));
         }
         all.insert(key.to_owned(), value.to_owned());
+    }
+    if options.is_set(&MAINTENANCE) {
+        all.insert(IS_MAINTAINED.to_owned(), options.boolean(&MAINTENANCE)?.to_string());
     }
     Ok(all)
 }

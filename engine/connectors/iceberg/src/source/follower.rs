@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::catalog::{Table, TableHandle};
-use crate::options::{APPEND_ONLY, Version};
+use crate::options::{APPEND_ONLY, START_SNAPSHOT, Version};
 use crate::scan::changes::{self, Change};
 use crate::scan::plan::ManifestCache;
 use crate::scan::reader::{Portion, Selection};
@@ -41,6 +41,8 @@ pub(super) struct Follower {
     pub(super) handle: TableHandle,
     pub(super) spec: SourceSpec,
     pub(super) branch: String,
+    /// The snapshot whose rows are skipped.
+    pub(super) start: Option<SnapshotId>,
     pub(super) interval: Duration,
     pub(super) is_append_only: bool,
     pub(super) clock: ClockRef,
@@ -85,11 +87,13 @@ impl Follower {
     async fn first_position(&self) -> Result<FollowerPosition> {
         let table = self.handle.load().await?;
         let (head, schema) = table.at(&Version::Branch(self.branch.clone()))?;
+        let start = self.start.map(|id| table.at(&Version::Snapshot(id))).transpose()?;
+        let first = start.map_or(head, |(snapshot, _)| snapshot);
         let position = FollowerPosition {
             table_uuid: table.metadata.table_uuid.clone(),
             columns: schema.fields.clone(),
-            snapshot: None,
-            sequence_number: head.map_or(0, |head| head.sequence_number),
+            snapshot: self.start,
+            sequence_number: first.map_or(0, |first| first.sequence_number),
             offset: 0,
         };
         self.selection(&table, &position).map(|_| position)
@@ -171,7 +175,7 @@ impl Follower {
         events: &mpsc::Sender<Event>,
     ) -> Result<()> {
         if self.is_append_only && weight < 0 {
-            let (path, key) = (&file.path, APPEND_ONLY.key);
+            let (path, key) = (&file.path, self.start.map_or(APPEND_ONLY, |_| START_SNAPSHOT).key);
             return Err(Error::Invalid(format!(
                 "rows of '{path}' were removed; read it without '{key}'"
             )));

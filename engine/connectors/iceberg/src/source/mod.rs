@@ -13,13 +13,17 @@ use self::bounded::Scan;
 use self::follower::Follower;
 pub(crate) use self::follower::log_name;
 use crate::catalog::TableHandle;
-use crate::options::{APPEND_ONLY, MONITOR_INTERVAL, STREAMING, Version};
+use crate::options::{MONITOR_INTERVAL, START_SNAPSHOT, STREAMING, Version, is_append_only};
 
 pub(crate) fn create(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
     let options = Options::new(&spec.options);
     let handle = TableHandle::new(&spec.table, &spec.options, context)?;
     let version = Version::of(&options)?;
+    let start = options.integer(&START_SNAPSHOT)?;
     if !options.boolean(&STREAMING)? {
+        if start.is_some() {
+            return Err(options.error(&START_SNAPSHOT, "needs 'streaming' = 'true'"));
+        }
         return Ok(Arc::new(Scan::new(handle, spec, version)));
     }
     let Version::Branch(branch) = version else {
@@ -34,7 +38,8 @@ pub(crate) fn create(spec: &SourceSpec, context: &ConnectorContext) -> OptionRes
         branch,
         interval: interval
             .ok_or_else(|| options.invalid(&MONITOR_INTERVAL, "a positive duration"))?,
-        is_append_only: options.boolean(&APPEND_ONLY)?,
+        is_append_only: is_append_only(&options)?,
+        start,
         clock: Arc::clone(&context.clock),
     })))
 }

@@ -136,3 +136,15 @@ async fn a_stream_gets_only_the_rows_that_differ_and_may_refuse_retractions() {
     assert_eq!(changes.rows, ["1|1", "2|2", "3|3"]);
     assert_fails(insertions.catch_up(&append_only).await, "were removed");
 }
+
+#[tokio::test]
+async fn a_stream_can_start_after_a_snapshot() {
+    let lake = Lake::new();
+    let mut job = lake.job("job");
+    job.commit(&[(1, Some(1))]).await.unwrap();
+    let start = lake.load().await.metadata.snapshots[0].id.to_string();
+    job.commit(&[(2, Some(2))]).await.unwrap();
+    let mut replica = Replica::default();
+    replica.catch_up(&lake.with("start-snapshot-id", &start)).await.unwrap();
+    assert_eq!(replica.rows, ["2|2"]);
+}

@@ -118,6 +118,12 @@ impl Committer {
             }
             return Ok(false);
         }
+        let has_identifiers = !table.metadata.schema().identifier_field_ids.is_empty();
+        if progress.commits == 0 && has_identifiers && own.iter().any(|it| it.key.is_empty()) {
+            let warning =
+                "it has identifier fields, but rows are appended; declare a PRIMARY KEY to upsert";
+            self.warnings.push(warning.to_owned());
+        }
         self.check_first_commit(&pending, &table, commit.is_last && progress.commits == 0).await?;
         let mut output = Output::from([(id_of(commit.checkpoint), own)]);
         for checkpoint in &waiting {
