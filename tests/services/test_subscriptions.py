@@ -108,11 +108,13 @@ def test_a_table_of_a_source_has_a_history(postgres, rainstorm):
     api.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES; ALTER TABLE shop.t {HISTORY}")
     start, rows = next(events(api, "SUBSCRIBE shop.t (n)"))
     assert [(op, n) for op, _, n in rows] == [("+I", 1)]
-    postgres.sql("UPDATE t SET n = 2")
-    postgres.sql("DELETE FROM t")
+    # These two transactions reach the source together.
+    postgres.sql("DO $$ BEGIN UPDATE t SET n = 2; COMMIT; DELETE FROM t; END $$")
     wait_until("the source follows", lambda: api.sql("SELECT * FROM shop.t") == [])
     changes = (row for _, rows in events(api, "SUBSCRIBE shop.t", start) for row in rows)
-    assert [(op, n) for op, _, _, n in islice(changes, 3)] == [("-U", 1), ("+U", 2), ("-D", 2)]
+    for expected in [("-U", 1), ("+U", 2), ("-D", 2)]:
+        op, _, _, n = next(changes)
+        assert (op, n) == expected
     assert api.sql(f"SELECT n FROM shop.t AS OF {start}") == [[1]]
 
 

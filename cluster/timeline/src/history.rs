@@ -60,6 +60,13 @@ impl Timeline {
         if entries.is_empty() { Ok(()) } else { self.commit(entries, ()).await.map(drop) }
     }
 
+    /// Returns whether a relation keeps each of its changes.
+    #[doc(hidden)]
+    pub fn has_history(&self, url: &str) -> bool {
+        let history = self.with(url, |relation| relation.stored.history);
+        history.ok().flatten().is_some_and(|history| history.length_ms > 0)
+    }
+
     /// Describes the history of a relation.
     ///
     /// # Errors

@@ -100,7 +100,7 @@ struct Reading {
 pub(super) struct Generation {
     id: GenerationId,
     pub(super) table: TableDefinition,
-    relation: Arc<Definition>,
+    pub(super) relation: Arc<Definition>,
     state: State,
     /// Whether the timeline lacks `state`.
     is_changed: bool,

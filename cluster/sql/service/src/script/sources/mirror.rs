@@ -356,6 +356,12 @@ impl Mirror {
                             .entry(key(table)?)
                             .and_modify(|it| it.set_connector_state(state));
                     }
+                    // A history must have a row that one transaction adds and the next removes.
+                    let mut changed =
+                        self.events.keys().filter_map(|key| self.tables.generations.get(key));
+                    if changed.any(|table| self.timeline.has_history(table.relation.url())) {
+                        return Ok(None);
+                    }
                 }
                 LogEvent::Revised(table, revision) => return Ok(Some((key(table)?, revision))),
             }
