@@ -144,8 +144,11 @@ def test_the_editor_completes_explains_and_follows_queries(demo, page):
     page.goto(f"{demo.url}/#sql")
     expect(page.get_by_role("link", name="revenue_by_product")).to_be_visible()
     write(page, "SELECT * FROM ")
+    # As on a busy machine, the editor's parser runs out of its 20 ms at each keystroke.
+    page.evaluate("() => { let n = 0; window.now = Date.now; Date.now = () => now() + 21 * n++ }")
     page.keyboard.type("revenue_by_p")
     expect(page.get_by_role("option").first).to_have_text("revenue_by_product")
+    page.evaluate("() => { Date.now = now }")
     picture(page, "completion")
     write(page, "DELETE FROM t WHERE a = 1 ")
     page.keyboard.type("returni")

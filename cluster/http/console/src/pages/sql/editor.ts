@@ -1,6 +1,7 @@
 // The SQL editor, with completion and errors at their position.
 
 import {
+  CompletionContext,
   type CompletionSource,
   autocompletion,
   closeBrackets,
@@ -15,7 +16,12 @@ import {
   keywordCompletionSource,
   schemaCompletionSource,
 } from "@codemirror/lang-sql";
-import { HighlightStyle, bracketMatching, syntaxHighlighting } from "@codemirror/language";
+import {
+  HighlightStyle,
+  bracketMatching,
+  forceParsing,
+  syntaxHighlighting,
+} from "@codemirror/language";
 import { setDiagnostics } from "@codemirror/lint";
 import { Compartment } from "@codemirror/state";
 import { EditorView, keymap, lineNumbers, placeholder } from "@codemirror/view";
@@ -73,6 +79,16 @@ function replaceSelection({ inputType, data }: InputEvent, view: EditorView): bo
   return true;
 }
 
+const PARSE_TIMEOUT_MS = 1000;
+
+/** Parses up to the cursor first. On a busy machine, a keystroke leaves the syntax tree unfinished. */
+function afterParsing(source: CompletionSource, view: EditorView): CompletionSource {
+  return ({ pos, explicit }) => {
+    forceParsing(view, pos, PARSE_TIMEOUT_MS);
+    return source(new CompletionContext(view.state, pos, explicit, view));
+  };
+}
+
 export class Editor {
   private readonly view: EditorView;
   private readonly completion = new Compartment();
@@ -121,7 +137,7 @@ export class Editor {
       keywordCompletionSource(DIALECT, true),
       words(columns),
       words(completeFromList(calls)),
-    ];
+    ].map((source) => afterParsing(source, this.view));
     this.view.dispatch({
       effects: this.completion.reconfigure(autocompletion({ override, icons: false })),
     });

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { download } from "../../download";
 import { identifier } from "../../format";
 import { usePoll } from "../../poll";
@@ -41,7 +41,7 @@ export function SqlPage({ given, history }: Props): JSX.Element {
     editor.current = new Editor(element.current, text, () => void execute(false), keep);
     return () => editor.current?.destroy();
   }, []);
-  useEffect(() => names && editor.current?.complete(names), [names]);
+  useLayoutEffect(() => names && editor.current?.complete(names), [names]);
   const save = (): void => download("query.sql", new Blob([editor.current?.text() ?? ""]));
   return (
     <>
