@@ -2,8 +2,9 @@
 
 import json
 import random
+import signal
 from collections import Counter
-from itertools import islice
+from itertools import groupby, islice
 
 import pytest
 from api import Api, refusal, result
@@ -101,21 +102,45 @@ def test_a_subscription_does_not_resume_in_a_later_table_of_the_same_name(rainst
     assert next(events(api, "SUBSCRIBE t", own)) == (own, [])
 
 
-def test_a_table_of_a_source_has_a_history(postgres, rainstorm):
-    postgres.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+def check_history_of_source(database, rainstorm):
+    database.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
     rainstorm.start_cluster()
     api = Api.of(rainstorm)
-    api.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES; ALTER TABLE shop.t {HISTORY}")
+    api.sql(f"CREATE SOURCE shop {database.source()} FOR ALL TABLES; ALTER TABLE shop.t {HISTORY}")
     start, rows = next(events(api, "SUBSCRIBE shop.t (n)"))
     assert [(op, n) for op, _, n in rows] == [("+I", 1)]
-    # These two transactions reach the source together.
-    postgres.sql("DO $$ BEGIN UPDATE t SET n = 2; COMMIT; DELETE FROM t; END $$")
-    wait_until("the source follows", lambda: api.sql("SELECT * FROM shop.t") == [])
-    changes = (row for _, rows in events(api, "SUBSCRIBE shop.t", start) for row in rows)
-    for expected in [("-U", 1), ("+U", 2), ("-D", 2)]:
-        op, _, _, n = next(changes)
-        assert (op, n) == expected
+    transactions = {
+        "UPDATE t SET n = 2": [("-U", 1), ("+U", 2)],
+        "DELETE FROM t": [("-D", 2)],
+        "INSERT INTO t VALUES (1, 3)": [("+I", 3)],
+        "TRUNCATE t": [("-D", 3)],
+        "INSERT INTO t VALUES (1, 4)": [("+I", 4)],
+    }
+    # The transactions wait in the connection of the paused leader, and so arrive together.
+    rainstorm.nodes["m1"].send_signal(signal.SIGSTOP)
+    try:
+        for statement in transactions:
+            database.sql(statement)
+    finally:
+        rainstorm.nodes["m1"].send_signal(signal.SIGCONT)
+    wait_until("the source follows", lambda: api.sql("SELECT n FROM shop.t") == [[4]])
+    changes = []
+    for _, rows in events(api, "SUBSCRIBE shop.t (n)", start):
+        changes += rows
+        if changes and changes[-1][2] == 4:
+            break
+    by_timestamp = groupby(changes, key=lambda row: row[1])
+    history = [[(op, n) for op, _, n in rows] for _, rows in by_timestamp]
+    assert history == list(transactions.values())
     assert api.sql(f"SELECT n FROM shop.t AS OF {start}") == [[1]]
+
+
+def test_a_history_has_each_transaction_of_postgres(postgres, rainstorm):
+    check_history_of_source(postgres, rainstorm)
+
+
+def test_a_history_has_each_transaction_of_mysql(mysql, rainstorm):
+    check_history_of_source(mysql, rainstorm)
 
 
 def test_a_subscription_resumes_under_another_leader(rainstorm):

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::upstream::{
-    CopiedRows, Copy, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape, Subscription,
-    Upstream,
+    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape,
+    Subscription, Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionResult, Options};
@@ -195,12 +195,18 @@ impl Upstream for Mirror {
         sets.is_some_and(|(position, end)| position.gtids.covers(&end))
     }
 
-    async fn follow(&self, position: &str, tables: Vec<Subscription>) -> Result<Box<dyn Log>> {
+    async fn follow(
+        &self,
+        position: &str,
+        tables: Vec<Subscription>,
+        has_history: HasHistory,
+    ) -> Result<Box<dyn Log>> {
         let tables: Vec<_> = tables.iter().map(table_of).collect::<Result<_>>()?;
         let (position, obstacle) = (LogPosition::decode(position)?, Obstacle::default());
         let described = tables.iter().map(|it| (nullable(&it.schema), it.since.clone())).collect();
         let follower =
-            Follower::start(&self.server, position, tables, Arc::clone(&obstacle)).await?;
+            Follower::start(&self.server, position, tables, has_history, Arc::clone(&obstacle))
+                .await?;
         let action = format!("read the log of MySQL at {}", self.server);
         Ok(Box::new(MirrorLog { follower, tables: described, obstacle, action }))
     }

@@ -176,6 +176,10 @@ pub enum LogEvent {
     Revised(usize, Revision),
 }
 
+/// Returns whether the table with this index keeps a history at present. An [end](LogEvent::End) must
+/// follow each transaction that changes such a table. Other transactions may share one.
+pub type HasHistory = Arc<dyn Fn(usize) -> bool + Send + Sync>;
+
 /// The log of a database, from a position on.
 #[async_trait]
 pub trait Log: Send {
@@ -231,5 +235,10 @@ pub trait Upstream: Debug + Send + Sync {
 
     /// Reads the log from a position on. Two of the subscriptions may be to one table. It fails if the
     /// database no longer has that part of the log, or is not the one that wrote it.
-    async fn follow(&self, position: &str, tables: Vec<Subscription>) -> Result<Box<dyn Log>>;
+    async fn follow(
+        &self,
+        position: &str,
+        tables: Vec<Subscription>,
+        has_history: HasHistory,
+    ) -> Result<Box<dyn Log>>;
 }

@@ -8,7 +8,7 @@ use mysql_async::binlog::events::{
 };
 use mysql_async::binlog::{EventFlags, EventType};
 use rainstorm_core::Error;
-use rainstorm_core::connector::upstream::{RemoteName, Revision, TransactionId};
+use rainstorm_core::connector::upstream::{HasHistory, RemoteName, Revision, TransactionId};
 use rainstorm_core::time::TimestampMs;
 
 use super::changes::{ChangedRows, Changes};
@@ -89,6 +89,7 @@ struct Transaction {
 pub(super) struct Interpreter {
     settings: Settings,
     tables: Vec<Changes>,
+    has_history: HasHistory,
     /// The indices of the tables, by their folded names.
     by_name: BTreeMap<RemoteName, Vec<usize>>,
     /// The position after the last whole transaction.
@@ -107,7 +108,12 @@ pub(super) struct Interpreter {
 }
 
 impl Interpreter {
-    pub(super) fn new(settings: Settings, position: LogPosition, tables: Vec<Table>) -> Self {
+    pub(super) fn new(
+        settings: Settings,
+        position: LogPosition,
+        tables: Vec<Table>,
+        has_history: HasHistory,
+    ) -> Self {
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
         for (index, table) in tables.iter().enumerate() {
             by_name.entry(settings.folded_name(&table.name)).or_default().push(index);
@@ -115,6 +121,7 @@ impl Interpreter {
         Self {
             settings,
             tables: tables.into_iter().map(Changes::new).collect(),
+            has_history,
             by_name,
             witness: position.witness.clone(),
             position,
@@ -133,6 +140,12 @@ impl Interpreter {
 
     pub(super) fn is_in_transaction(&self) -> bool {
         self.is_in_transaction
+    }
+
+    /// Returns whether the last transaction may not share its end with later ones.
+    pub(super) fn needs_end(&self) -> bool {
+        let mut changed = self.transaction.changed.iter().copied();
+        !self.altered.is_empty() || (self.has_commits && changed.any(&*self.has_history))
     }
 
     /// Passes on all changes and the position. It is called between transactions.
@@ -358,6 +371,7 @@ impl Interpreter {
             }
             for index in self.named(name) {
                 if *effect == Effect::Truncate {
+                    self.transaction.changed.insert(index);
                     self.output.push(Event::Truncation(index, Arc::clone(&self.transaction.id)));
                 } else {
                     self.tables[index]

@@ -9,6 +9,7 @@ use futures::{FutureExt, StreamExt};
 use mysql_async::binlog::events::Event as LogEvent;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
 use rainstorm_base::ids::unique_id;
+use rainstorm_core::connector::upstream::HasHistory;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
@@ -46,13 +47,14 @@ impl Follower {
         server: &Server,
         position: LogPosition,
         tables: Vec<Table>,
+        has_history: HasHistory,
         obstacle: Obstacle,
     ) -> Result<Self> {
         let (mut connection, settings) = Settings::connect(server).await?;
         let known = position.check(&mut connection).await?;
         let (sender, events) = mpsc::channel(EVENTS_AHEAD);
         let all = (0..tables.len()).collect();
-        let interpreter = Interpreter::new(settings.clone(), position, tables);
+        let interpreter = Interpreter::new(settings.clone(), position, tables, has_history);
         let mut reader = Reader { server: server.clone(), settings, interpreter, sender, obstacle };
         let task = tokio::spawn(async move {
             let Err(stop) = Box::pin(reader.read(connection, &known, &all)).await;
@@ -103,7 +105,7 @@ impl Reader {
             }
             let now = self.server.context.clock.instant();
             let is_due = now.since(*batch_start.get_or_insert(now)) >= BATCH_TIME;
-            if is_due || !self.interpreter.altered.is_empty() {
+            if is_due || self.interpreter.needs_end() {
                 batch_start = None;
                 self.end().await?;
             }

@@ -112,7 +112,9 @@ impl Session {
         };
         let (probes, latest) = watch::channel(probe(&mut connection).await?);
         let obstacle = Arc::clone(&self.obstacle);
-        let follower = Follower::start(&database.server, start, tables, obstacle).await?;
+        let has_history = Arc::new(|_| false);
+        let follower =
+            Follower::start(&database.server, start, tables, has_history, obstacle).await?;
         self.obstacle.send_replace(None);
         self.send(Piece { progress: Some(LOOKUPS_READY), ..Piece::default() }).await?;
         let keep_probing = async {

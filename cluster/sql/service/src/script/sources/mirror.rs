@@ -9,7 +9,7 @@ use rainstorm_base::format::Format;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
 use rainstorm_engine::connector::LeaseStore;
-use rainstorm_engine::connector::upstream::{Log, LogEvent, Revision, Upstream};
+use rainstorm_engine::connector::upstream::{HasHistory, Log, LogEvent, Revision, Upstream};
 use rainstorm_engine::{Error, ErrorKind, JobId, Result};
 use rainstorm_planner::catalog::{GenerationId, SharedSource, TableDefinition};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
@@ -242,10 +242,21 @@ impl Mirror {
             self.tables.reconcile().await?;
             self.commit().await?;
             let (keys, subscriptions) = self.tables.followed();
-            let log = self.upstream.follow(&self.position, subscriptions).await?;
+            let log = self
+                .upstream
+                .follow(&self.position, subscriptions, self.has_history(&keys))
+                .await?;
             Box::pin(self.read(log, &keys)).await?;
             self.open = OpenTransaction::default();
         }
+    }
+
+    /// Lets the log ask about these generations, since a history can be set while it is read.
+    fn has_history(&self, keys: &[Key]) -> HasHistory {
+        let url = |key| self.tables.generations[key].relation.url().to_owned();
+        let (urls, timeline) =
+            (keys.iter().map(url).collect::<Vec<_>>(), Arc::clone(&self.timeline));
+        Arc::new(move |index| timeline.has_history(&urls[index]))
     }
 
     /// Finds the position in the log. A new source, or one that is told to, begins at its end.

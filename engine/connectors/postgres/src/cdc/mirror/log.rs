@@ -4,13 +4,15 @@
 //! is passed on without any query. A table is checked if the log describes or truncates it, or if its
 //! digest changes. The digests are read twice a second, on another connection.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use rainstorm_core::connector::upstream::{Log, LogEvent, Revision, Subscription, TransactionId};
+use rainstorm_core::connector::upstream::{
+    HasHistory, Log, LogEvent, Revision, Subscription, TransactionId,
+};
 use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -42,6 +44,9 @@ const END_READER: &str = "SELECT pg_terminate_backend(a.pid) FROM pg_replication
     JOIN pg_stat_activity a ON a.pid = s.active_pid WHERE s.slot_name::text = $1 \
     AND a.usename = current_user AND a.application_name = 'rainstorm'";
 
+const MERGED_HISTORY: &str = "a table was truncated while its source was behind; the histories of \
+    the source's tables get the transactions up to that truncation as one change";
+
 type Events = Vec<LogEvent>;
 
 /// Checks the server and the slot, and starts to read.
@@ -49,6 +54,7 @@ pub(super) async fn follow(
     source: &Arc<Source>,
     mut position: SourcePosition,
     subscriptions: Vec<Subscription>,
+    has_history: HasHistory,
 ) -> Result<Box<dyn Log>> {
     let (server, mut tables) = (&source.server, Vec::new());
     for subscription in subscriptions {
@@ -83,6 +89,7 @@ pub(super) async fn follow(
         position,
         checks,
         watches,
+        has_history,
         sender,
     };
     let task = tokio::spawn(async move {
@@ -156,6 +163,7 @@ struct Session {
     checks: Catalog,
     /// The connection for the heartbeats and the digests, for which it does not.
     watches: Catalog,
+    has_history: HasHistory,
     sender: mpsc::Sender<Result<Events>>,
 }
 
@@ -218,7 +226,7 @@ impl Session {
     ) -> Result<()> {
         let (server, obstacle) = (&self.source.server, &self.feedback.obstacle);
         let (mut last_end, mut last_beat) = (None, None);
-        let (mut has_new_digests, mut is_past_end) = (true, false);
+        let (mut has_new_digests, mut is_past_end, mut has_warned) = (true, false, false);
         polled.mark_changed();
         while followed.revision.is_none() {
             // The server answers each heartbeat, so it is never silent for long.
@@ -233,11 +241,13 @@ impl Session {
                 self.send(std::mem::take(&mut followed.events)).await?;
                 is_past_end = true;
             }
-            let is_due = is_past_end || cursor.unsent >= BATCH_ROWS;
-            if followed.revision.is_some()
-                || cursor.transaction.is_some()
-                || (!is_due && incoming.has_message()?)
-            {
+            if followed.revision.is_some() || cursor.transaction.is_some() {
+                continue;
+            }
+            let is_in_history =
+                std::mem::take(&mut followed.changed).into_iter().any(&*self.has_history);
+            let is_due = is_past_end || is_in_history || cursor.unsent >= BATCH_ROWS;
+            if !is_due && incoming.has_message()? {
                 continue;
             }
             let beat = *heartbeats.borrow_and_update();
@@ -247,6 +257,10 @@ impl Session {
             let check = self.check(&mut followed, cursor.end, digests.as_ref(), is_beat);
             obstacle.watch(server, check).await?;
             let has_doubt = followed.tables.iter().any(|table| table.guard.has_doubt());
+            if has_doubt && is_in_history && !has_warned {
+                tracing::warn!(slot = self.position.slot, "{MERGED_HISTORY}");
+            }
+            has_warned = has_doubt && (has_warned || is_in_history);
             let has_news = is_beat || last_end != Some(cursor.end);
             if has_news && !has_doubt && followed.revision.is_none() {
                 let (lsn, witness) = (cursor.end.0, cursor.witness);
@@ -316,6 +330,8 @@ struct Followed<'a> {
     indices: BTreeMap<u32, Vec<usize>>,
     /// The last transaction that had a change, with its id as a text.
     transaction: (u32, TransactionId),
+    /// The subscriptions that the present transaction has changed.
+    changed: BTreeSet<usize>,
     /// The events that do not wait for the next end.
     events: Events,
     revision: Option<(usize, Revision)>,
@@ -331,8 +347,8 @@ impl<'a> Followed<'a> {
             let start = session.replay.end;
             tables.push(Table::new(&session.source, &session.checks, subscription, state, start));
         }
-        let transaction = (0, "0".into());
-        Self { tables, indices, transaction, events: Vec::new(), revision: None, beats: 0 }
+        let (transaction, changed) = ((0, "0".into()), BTreeSet::new());
+        Self { tables, indices, transaction, changed, events: Vec::new(), revision: None, beats: 0 }
     }
 
     fn id(&mut self, transaction: Begin) -> TransactionId {
@@ -355,6 +371,7 @@ impl<'a> Followed<'a> {
             let table = &mut self.tables[*index];
             if table.reads(transaction.lsn) && self.revision.is_none() {
                 is_read = true;
+                self.changed.insert(*index);
                 if let Err(error) = action(*index, table, &mut self.events) {
                     self.revision = Some((*index, of_error(error)?));
                 }

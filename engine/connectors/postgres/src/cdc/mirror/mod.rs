@@ -23,7 +23,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{
-    Copy, KeyRange, Listed, Log, RemoteName, Subscription, Upstream,
+    Copy, HasHistory, KeyRange, Listed, Log, RemoteName, Subscription, Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionError, OptionResult, Options};
@@ -241,8 +241,13 @@ impl Upstream for Mirror {
         both.is_some_and(|(position, end)| position.lsn >= end.0)
     }
 
-    async fn follow(&self, position: &str, tables: Vec<Subscription>) -> Result<Box<dyn Log>> {
-        Box::pin(log::follow(&self.0, SourcePosition::decode(position)?, tables)).await
+    async fn follow(
+        &self,
+        position: &str,
+        tables: Vec<Subscription>,
+        has_history: HasHistory,
+    ) -> Result<Box<dyn Log>> {
+        Box::pin(log::follow(&self.0, SourcePosition::decode(position)?, tables, has_history)).await
     }
 }
 
