@@ -290,6 +290,7 @@ impl ScriptPlanner<'_> {
         self.replaced.insert(id, stored.unwrap_or_else(|| Arc::clone(old)));
         self.session.catalog.put_relation(Relation::Table(Arc::clone(new)));
         self.warn_of_sinks(&old.name);
+        self.warn_of_append_only_sinks(old);
     }
 
     /// Undoes what [`assume_applied`](Self::assume_applied) has done. Only the master applies a draft.

@@ -202,6 +202,19 @@ impl ScriptPlanner<'_> {
         }
     }
 
+    /// Warns of the sinks that cannot follow a replaced view if its new version lacks an old row.
+    pub(super) fn warn_of_append_only_sinks(&mut self, old: &TableDefinition) {
+        let dependents = self.session.catalog.views_using(Namespace::Relation, &old.name);
+        for sink in dependents.iter().filter(|it| it.table.is_sink() && !old.is_mutable()) {
+            let message = format!(
+                "sink '{}' follows only insertions, so it stops if the new version of '{}' removes \
+                 or changes a row; see SHOW SINKS",
+                sink.table.name, old.name
+            );
+            self.push(Step::Warning { message });
+        }
+    }
+
     pub(super) fn suspend_sink(&mut self, name: &Ident, suspends: bool) -> Result<(), SqlErrors> {
         let sink = self.view_of_kind(name, "sink", true)?;
         let (action, verb) = if suspends {
