@@ -28,7 +28,7 @@ impl StatementParser<'_> {
             );
         }
         if self.next_is("AS") {
-            let message = "functions written in another language are not supported";
+            let message = "functions in languages other than SQL and Python are not supported";
             if self.has_language_python() {
                 let message = "a Python function needs the types of its parameters and its result";
                 return Err(unsupported(name.span, message).with_help(

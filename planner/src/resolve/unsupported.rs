@@ -200,7 +200,9 @@ impl Visitor for Refusals<'_> {
                 ("TABLESAMPLE", subquery.span())
             }
             TableFactor::Function { lateral: true, name, .. } if !is_known(&name.to_string()) => {
-                self.add(name.span(), &format!("LATERAL {name}"));
+                let help = "use UNNEST, or a Python function that RETURNS TABLE";
+                let what = format!("LATERAL {name} with this function");
+                self.add_with_help(name.span(), &what, help);
                 return ControlFlow::Continue(());
             }
             _ => return ControlFlow::Continue(()),
