@@ -1,6 +1,7 @@
 //! Handles SIGINT (Ctrl-C) and SIGTERM. The first signal stops the current operation cleanly, and
 //! the second exits at once.
 
+use std::io::IsTerminal as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -17,6 +18,17 @@ use super::terminal;
 const SIGTERM_DEBOUNCE: Duration = Duration::from_millis(100);
 /// The longest time for which [`Interrupt::delay_exit`] holds back a second Ctrl-C.
 const EXIT_DELAY: Duration = Duration::from_secs(2);
+/// How often the prompt checks that it still has its terminal.
+const HANGUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Exits as SIGHUP would, once the terminal has closed. That signal may be ignored or never sent, and
+/// crossterm then reads the end of input in a loop.
+pub(crate) async fn exit_on_hangup() {
+    while std::io::stdin().is_terminal() {
+        SystemClock.sleep(HANGUP_INTERVAL).await;
+    }
+    std::process::exit(129);
+}
 
 /// Counts interrupts and delivers them to operations. Cheap to clone.
 #[derive(Debug, Clone)]

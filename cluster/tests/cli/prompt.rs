@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use rainstorm_testing::eventually;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -241,4 +242,15 @@ async fn an_updating_result_is_a_table_that_is_redrawn() {
     prompt.press("\u{3}").await;
     prompt.shows("cancelling").await;
     assert!(!prompt.seen.contains("+U"), "{}", prompt.seen);
+}
+
+#[tokio::test]
+async fn the_prompt_exits_when_its_terminal_closes_without_a_signal() {
+    let (place, program) = (tempfile::tempdir().unwrap(), env!("CARGO_BIN_EXE_rainstorm"));
+    let mut prompt =
+        Prompt::of_shell(place.path(), &format!("trap '' HUP; '{program}'; touch exited"));
+    prompt.shows("> ").await;
+    drop(prompt);
+    let mark = place.path().join("exited");
+    eventually("the program exits", async || mark.exists().then_some(())).await;
 }

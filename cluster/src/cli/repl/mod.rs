@@ -17,6 +17,7 @@ use super::context::Context;
 use super::error::{CliError, Result};
 use super::execute::Outcome;
 use super::input_buffer::{InputBuffer, Next};
+use super::interrupt::exit_on_hangup;
 use super::session::{Handled, Input, NameCache, Session, StatementBuffer};
 use super::stderr::write_stderr;
 use super::terminal::RawModeGuard;
@@ -28,6 +29,7 @@ use super::terminal::RawModeGuard;
 pub(super) fn run(sql: Sql, context: &Context) -> Result<()> {
     let mut session = Session::start(sql, context, true)?;
     context.interrupt.set_interactive(true);
+    context.runtime.spawn(exit_on_hangup());
     write_stderr("Rainstorm. End statements with ; and type \\? for help.\n");
     let raw_mode = RawModeGuard::begin();
     session.listen();
