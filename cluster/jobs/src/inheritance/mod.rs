@@ -106,6 +106,18 @@ impl<'a> Inheritance<'a> {
         Ok(inheritance)
     }
 
+    /// Returns whether `KEEP STATE` keeps something that the new query might not have computed.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn may_differ_from_query(&self) -> Result<bool> {
+        if !self.keeps_state {
+            return Ok(false);
+        }
+        let exact = Self::new(self.predecessor, self.graph, false)?;
+        Ok(exact.describe() != self.describe() || exact.derivations != self.derivations)
+    }
+
     /// Returns the sources that read their tables from the beginning, each with the clause that makes it.
     pub fn new_sources(&self) -> impl Iterator<Item = (&SourceSpec, &str)> {
         self.fates.iter().filter_map(|(index, fate)| match (&self.new[*index].kind, fate) {

@@ -65,6 +65,28 @@ async fn a_having_condition_on_the_keys_changes_without_reading_the_input() {
 }
 
 #[tokio::test]
+async fn keep_state_warns_exactly_if_the_view_may_differ_from_its_query() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.sql("CREATE TABLE t (k INT, n INT); INSERT INTO t VALUES (1, 1), (2, 2)").await;
+    for (query, old, new, differs) in [
+        ("SUM(10 / n) AS s FROM t GROUP BY k", "HAVING k > 1", "", true),
+        ("SUM(n) AS s FROM t GROUP BY k", "HAVING k > 1", "", false),
+        ("SUM(n) AS s FROM t", "GROUP BY k", "WHERE n > 1 GROUP BY k", true),
+        ("n FROM t", "", "WHERE n > 1", true),
+    ] {
+        cluster.sql(&format!("CREATE MATERIALIZED VIEW v AS SELECT k, {query} {old}")).await;
+        let query = format!("SELECT k, {query} {new}");
+        let alter = format!("ALTER MATERIALIZED VIEW v KEEP STATE AS {query}");
+        let plan = cluster.csv(&format!("EXPLAIN {alter}")).await;
+        for text in [plan, cluster.attempt(&alter).await.stderr] {
+            assert_eq!(text.contains("may differ from its query"), differs, "{query}: {text}");
+        }
+        assert_eq!(cluster.sql("SELECT * FROM v").await != cluster.sql(&query).await, differs);
+        cluster.sql("DROP MATERIALIZED VIEW v").await;
+    }
+}
+
+#[tokio::test]
 async fn a_replacement_that_fails_or_is_refused_changes_nothing() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
     cluster.sql(TOTALS).await;

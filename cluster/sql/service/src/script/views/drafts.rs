@@ -47,6 +47,7 @@ impl ScriptRun {
         let start = Box::pin(self.scripts.start_of(&timeline, draft, keeps_state)).await?;
         let lines =
             start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
+        let lines = lines.chain(start.warning.map(|warning| format!("warning: {warning}")));
         let lines: ArrayRef = Arc::new(StringViewArray::from_iter_values(lines));
         let rows = RecordBatch::try_from_iter([("plan", lines)])
             .map_err(|it| Error::compute("explain", it))?;
@@ -197,6 +198,9 @@ impl Scripts {
             let (name, id, action) =
                 (draft.name.clone(), record.id.clone(), ViewAction::Build(record.build));
             Box::pin(self.apply(&ViewStep::new(name, id, action), events)).await?;
+            if let Some(warning) = start.warning.take() {
+                send(events, Event::Warning(warning)).await?;
+            }
             let files =
                 self.node.files.list(Some(&seed_directory(&build.name))).map_ok(|it| it.location);
             // What is left is deleted with the job.

@@ -35,6 +35,9 @@ use crate::script::Scripts;
 /// The size in memory of the derived rows of one state file.
 const FILE_BYTES: usize = 16 << 20;
 
+const MAY_DIFFER: &str = "with KEEP STATE, the change applies only to future rows, so the view may \
+    differ from its query; rows that the old WHERE or HAVING left out stay missing";
+
 /// The view that a draft is to replace, at one of its checkpoints.
 struct Original {
     table: Arc<TableDefinition>,
@@ -52,6 +55,7 @@ pub(super) struct Start {
     pub(super) lines: Vec<String>,
     /// Why it cannot start, if it cannot.
     pub(super) refusal: Option<String>,
+    pub(super) warning: Option<String>,
     relation: Arc<Definition>,
     definitions: Catalog,
     request: ExecuteRequest,
@@ -63,6 +67,7 @@ pub(super) struct Start {
 /// One plan of a draft, compared with its original.
 struct Candidate {
     lines: Vec<String>,
+    may_differ_from_query: bool,
     seed: Option<Seed>,
     /// The original's tables that are read again, each with the clause that causes it.
     repeated: Vec<(String, String)>,
@@ -123,6 +128,8 @@ impl Scripts {
         let held = original.held.filter(|_| best.seed.is_some());
         Ok(Start {
             lines: best.lines,
+            warning: (best.may_differ_from_query && refusal.is_none())
+                .then(|| MAY_DIFFER.to_owned()),
             refusal,
             relation,
             definitions,
@@ -382,6 +389,7 @@ fn candidate(
     }
     Ok(Candidate {
         lines: inheritance.describe(),
+        may_differ_from_query: inheritance.may_differ_from_query()?,
         seed,
         repeated: repeated
             .into_iter()
