@@ -112,6 +112,9 @@ impl Timeline {
         }
         let kind = if stored.view.is_some() { "MATERIALIZED VIEW" } else { "TABLE" };
         let cause = match stored.history {
+            _ if earliest == stored.since() && stored.view.is_none() => {
+                "its source copied it again then".to_owned()
+            }
             _ if earliest == stored.since() => "it was rebuilt or replaced then".to_owned(),
             Some(_) if relation.is_history_full => {
                 "its history has reached the limit of its size".to_owned()
