@@ -48,8 +48,10 @@ impl SemanticsVersion {
     pub const V2: Self = Self(2);
     /// Date patterns and correlated subqueries are corrected.
     pub const V3: Self = Self(3);
+    /// Casts, simplifications, whole rows and some functions are corrected.
+    pub const V4: Self = Self(4);
     /// The version of new queries.
-    pub const CURRENT: Self = Self::V3;
+    pub const CURRENT: Self = Self::V4;
 }
 
 impl Default for SemanticsVersion {
