@@ -53,7 +53,7 @@ pub(crate) fn deploy_request(
         state_directory: state_directory.to_owned(),
         writes_as: writes_as.as_str().to_owned(),
         known_splits: Vec::new(),
-        uses_links: false,
+        uses_links: true,
     })
 }
 

@@ -180,6 +180,7 @@ pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
 ///
 /// # Errors
 /// If the address is invalid.
+#[deprecated(since = "0.4.0", note = "workers exchange rows over links")]
 pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
     Ok(with_deadlines(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))

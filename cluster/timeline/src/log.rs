@@ -56,12 +56,6 @@ impl Log {
         Self { store: Arc::clone(store), clock: Arc::clone(clock) }
     }
 
-    /// Returns whether any leader has opened the timeline.
-    pub(crate) async fn exists(&self) -> Result<bool> {
-        let first = self.store.list(Some(&Path::from(DIRECTORY))).try_next().await;
-        Ok(first.map_err(failed("list the timeline"))?.is_some())
-    }
-
     /// Reads the log and fences the earlier leaders. Returns the summary that includes the fence, and
     /// the number of records that the stored summary lacks.
     pub(crate) async fn open(&self, term: u64) -> Result<(Summary, u64)> {

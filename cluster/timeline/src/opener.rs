@@ -1,7 +1,6 @@
-//! Opens the timeline when it is first needed, once every node supports it.
+//! Opens the timeline when it is first needed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use object_store::ObjectStore;
 use rainstorm_engine::Result;
@@ -10,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use crate::log::{Log, superseded};
+use crate::log::superseded;
 use crate::timeline::{FileFollowers, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
@@ -18,10 +17,6 @@ pub struct Opener {
     store: Arc<dyn ObjectStore>,
     context: ConnectorContext,
     term: u64,
-    is_supported: Box<dyn Fn() -> bool + Send + Sync>,
-    /// Whether an earlier leader has opened the timeline.
-    exists: OnceCell<bool>,
-    is_enabled: AtomicBool,
     timeline: OnceCell<Arc<Timeline>>,
     file_followers: Arc<FileFollowers>,
     /// Runs the timeline's tasks, whichever thread opens it.
@@ -36,21 +31,12 @@ impl std::fmt::Debug for Opener {
 }
 
 impl Opener {
-    /// Creates the opener of a term. `is_supported` says whether every node is known to support the
-    /// timeline.
-    pub fn new(
-        store: &Arc<dyn ObjectStore>,
-        context: &ConnectorContext,
-        term: u64,
-        is_supported: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Arc<Self> {
+    /// Creates the opener of a term.
+    pub fn new(store: &Arc<dyn ObjectStore>, context: &ConnectorContext, term: u64) -> Arc<Self> {
         Arc::new(Self {
             store: Arc::clone(store),
             context: context.clone(),
             term,
-            is_supported: Box::new(is_supported),
-            exists: OnceCell::new(),
-            is_enabled: AtomicBool::new(false),
             timeline: OnceCell::new(),
             file_followers: Arc::default(),
             runtime: Handle::current(),
@@ -58,29 +44,13 @@ impl Opener {
         })
     }
 
-    /// Returns whether tables and views use the timeline. Once they do, they always will.
-    ///
-    /// # Errors
-    /// `Storage`.
-    pub async fn is_enabled(&self) -> Result<bool> {
-        if self.is_enabled.load(Ordering::Acquire) {
-            return Ok(true);
-        }
-        let exists = || async { Log::new(&self.store, &self.context.clock).exists().await };
-        let is_enabled = (self.is_supported)() || *self.exists.get_or_try_init(exists).await?;
-        Ok(self.is_enabled.fetch_or(is_enabled, Ordering::AcqRel) || is_enabled)
-    }
-
-    /// Returns the timeline, or `None` while a node of release 0.2 may be a member.
+    /// Returns the timeline, and opens it at the first call.
     ///
     /// # Errors
     /// If its log cannot be read, or this master no longer leads.
-    pub async fn timeline(self: &Arc<Self>) -> Result<Option<Arc<Timeline>>> {
+    pub async fn open(self: &Arc<Self>) -> Result<Arc<Timeline>> {
         if let Some(timeline) = self.if_open() {
-            return Ok(Some(timeline));
-        }
-        if !self.is_enabled().await? {
-            return Ok(None);
+            return Ok(timeline);
         }
         let this = Arc::clone(self);
         let open = async move {
@@ -96,7 +66,7 @@ impl Opener {
             this.timeline.get_or_try_init(open).await.cloned()
         };
         let open = self.runtime.spawn(self.stopped.clone().run_until_cancelled_owned(open));
-        open.await.ok().flatten().ok_or_else(superseded)?.map(Some)
+        open.await.ok().flatten().ok_or_else(superseded)?
     }
 
     /// Returns the timeline if it has been opened.

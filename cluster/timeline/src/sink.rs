@@ -46,25 +46,18 @@ pub(crate) struct Table {
 impl Table {
     /// Writes the table's recent changes to its files.
     async fn flush(&self) -> Result<()> {
-        match self.opener.timeline().await? {
-            Some(timeline) => Box::pin(timeline.flush(&self.definition)).await,
-            None => Ok(()),
-        }
+        Box::pin(self.opener.open().await?.flush(&self.definition)).await
     }
 
     /// Lists the table's files after work that other writers need not wait for.
     async fn refresh(&self) -> Result<()> {
-        let Some(timeline) = self.opener.timeline().await? else { return Ok(()) };
+        let timeline = self.opener.open().await?;
         Box::pin(timeline.refresh(&timeline.load(&self.definition).await?)).await
     }
 
     /// Changes the table's files after its recent changes, and commits the difference at one timestamp.
     async fn change<T>(&self, change: impl Future<Output = Result<T>>) -> Result<T> {
-        let Some(timeline) = self.opener.timeline().await? else {
-            let result = change.await?;
-            // The timeline may have been opened meanwhile.
-            return self.refresh().await.map(|()| result);
-        };
+        let timeline = self.opener.open().await?;
         let (handle, name) = (timeline.load(&self.definition).await?, &self.definition.name);
         timeline.check_writable(&handle.url, name)?;
         // The difference must have the columns that ALTER TABLE has added since the last write.
@@ -108,9 +101,7 @@ impl TimelineSink {
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the wrapped sink's method")]
 impl Sink for TimelineSink {
     async fn snapshot(&self) -> Result<Option<TableSnapshot>> {
-        let Some(timeline) = self.table.opener.timeline().await? else {
-            return self.files.snapshot().await;
-        };
+        let timeline = self.table.opener.open().await?;
         let handle = timeline.load(&self.table.definition).await?;
         let alone = Alone::lock(&handle).await;
         Box::pin(timeline.store_alone(&alone)).await?;

@@ -119,7 +119,7 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    /// Refuses a statement that a node of release 0.2 could not follow.
+    /// Refuses a statement that needs the timeline, in a session that plans tables as files.
     pub(super) fn check_timeline(&self, statement: &str, span: Span) -> Result<(), SqlError> {
         if self.session.settings.timeline() == TimelineUse::None {
             return Err(unsupported(

@@ -203,13 +203,6 @@ impl Catalog {
         self.document(version)
     }
 
-    /// Returns the document in the version that release 0.2 can read.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn to_document_for_0_2(&self) -> String {
-        self.document(FIRST_VERSION)
-    }
-
     /// Returns whether a stored catalog has the version of a cluster that uses the timeline.
     #[doc(hidden)]
     #[must_use]

@@ -34,9 +34,6 @@ impl Driver {
         let mut peers = self.runner.workers.addresses();
         peers.retain(|worker, _| members.contains(worker));
         self.addresses.extend(peers.clone());
-        self.links.take_if(|(known, _)| *known != attempt);
-        let is_upgraded = || !self.runner.node.members.has_release("0.2");
-        let (_, uses_links) = *self.links.get_or_insert_with(|| (attempt, is_upgraded()));
         let directory = self.store.state_directory();
         let request = deploy_request(
             self.job.wire_attempt(deployment.generation, deployment.attempt),
@@ -50,7 +47,6 @@ impl Driver {
         match request {
             Ok(mut request) => {
                 request.known_splits = self.known_splits(deployment);
-                request.uses_links = uses_links;
                 let has_results = has_client_task(&worker, deployment);
                 self.command(&worker, Command::Deploy(Box::new(request), has_results));
             }

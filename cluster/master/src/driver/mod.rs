@@ -41,7 +41,7 @@ use rainstorm_base::time::{Clock, Instant};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::JobPositions;
 use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{Attempt, ErrorKind, Generation, Result};
+use rainstorm_engine::{ErrorKind, Result};
 use rainstorm_jobs::{
     CheckpointStore, Effect, Failure, HeldHead, JobConfig, JobManager, JobState, Message, WorkerId,
 };
@@ -114,8 +114,6 @@ struct Driver {
     losses: BTreeMap<WorkerId, CancellationToken>,
     /// The last known addresses of the job's workers.
     addresses: BTreeMap<WorkerId, String>,
-    /// The last attempt, and whether its workers send rows over links. All must be told the same.
-    links: Option<((Generation, Attempt), bool)>,
     channel_tasks: JoinSet<Result<(), Failure>>,
     /// The store effect in progress. It is aborted with the driver.
     store_effect: JoinSet<StoreResult>,
@@ -145,10 +143,7 @@ pub struct JobRunner {
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        let (cluster, elected) = (node.clone(), node.clock.instant());
-        let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch(), move || {
-            cluster.is_upgraded(elected)
-        });
+        let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch());
         Self { connectors: node.connectors.clone(), node, workers, jobs, timeline }
     }
 
@@ -262,7 +257,6 @@ impl Driver {
             channels: BTreeMap::new(),
             losses: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            links: None,
             channel_tasks: JoinSet::new(),
             store_effect: JoinSet::new(),
             has_checkpointed: false,

@@ -66,8 +66,7 @@ impl ViewPlan {
 
     /// Adds the view to the timeline, unless it is there.
     pub(super) async fn define(&self, opener: &Arc<Opener>) -> Result<Arc<Timeline>> {
-        let closed = || Error::Invalid("the view needs release 0.3 or later on every node".into());
-        let timeline = opener.timeline().await?.ok_or_else(closed)?;
+        let timeline = opener.open().await?;
         Box::pin(timeline.define_view(&self.relation, self.spec.clone())).await?;
         Ok(timeline)
     }

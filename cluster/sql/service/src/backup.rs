@@ -210,7 +210,7 @@ impl Outside {
             }
         }
         for (view, record) in catalog.materialized_views().filter(|(_, it)| !it.is_suspended) {
-            let (definitions, request) = job_of(view, &record, catalog, &BTreeMap::new(), true);
+            let (definitions, request) = job_of(view, &record, catalog, &BTreeMap::new());
             let steps = self.plan(&request, &definitions, &InferredTables::default()).await;
             let effects = self.effects(steps);
             self.views.extend(effects.map(|effects| (view.name.clone(), effects)));

@@ -12,7 +12,7 @@
 //! - `batch`, [`show`], `rescale`: steps that need no new job
 //! - `small_views`: which views run with one task per operator
 //! - `ingest`: stores the rows that are posted to `http` tables
-//! - `upgrade`: what only a cluster with nodes or data of release 0.2 needs
+//! - `upgrade`: continues the views that release 0.2 has built
 //! - `subscription`: sends the rows and the changes of a table or a view
 //! - `key_order`: sorts small results by their key
 //! - `planning`: plans a script in its session

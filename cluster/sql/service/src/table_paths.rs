@@ -21,9 +21,8 @@ pub(crate) async fn flush(timeline: &Arc<Opener>, mut tables: Vec<&Options>) -> 
             || path.starts_with("sdfs:")
                 && (path.contains(['*', '?', '[', '{']) || reads(table, DIRECTORY))
     });
-    if !tables.is_empty()
-        && let Some(timeline) = timeline.timeline().await?
-    {
+    if !tables.is_empty() {
+        let timeline = timeline.open().await?;
         timeline.flush_where(|url| tables.iter().any(|table| reads(table, url))).boxed().await?;
     }
     Ok(())

@@ -40,7 +40,7 @@ impl Leader {
         let clock = Arc::new(SimulatedClock::new(1_000_000));
         let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&store))]);
         let context = ConnectorContext { storage, clock: Arc::clone(&clock) as _ };
-        let timeline = Opener::new(&store, &context, 1, || true).timeline().await.unwrap().unwrap();
+        let timeline = Opener::new(&store, &context, 1).open().await.unwrap();
         Self { timeline, clock }
     }
 

@@ -46,8 +46,8 @@ impl Leader {
     async fn open(store: &Arc<FaultyStore>, term: u64) -> Self {
         let storage = Storage::new([("sdfs".to_owned(), store.as_dyn())]);
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
-        let opener = Opener::new(&store.as_dyn(), &context, term, || true);
-        let timeline = opener.timeline().await.unwrap().unwrap();
+        let opener = Opener::new(&store.as_dyn(), &context, term);
+        let timeline = opener.open().await.unwrap();
         Self { opener, timeline, table: definition("t") }
     }
 

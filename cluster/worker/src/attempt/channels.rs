@@ -11,19 +11,19 @@ use tonic::Status;
 use super::deploy::Outgoing;
 use super::{Attempt, ReporterEvent, Shared};
 use crate::exchange::link::{Lane, receive_lane, send_lane};
-use crate::exchange::{Decoder, Encoder, describe, is_unreachable, send_channel};
+use crate::exchange::{Decoder, Encoder, describe, is_unreachable};
 use crate::identity::AttemptId;
 
 /// A channel from another worker.
-pub(crate) struct Incoming {
-    pub(crate) attempt: Arc<Attempt>,
-    pub(crate) channel: Sender,
-    pub(crate) decoder: Decoder,
+struct Incoming {
+    attempt: Arc<Attempt>,
+    channel: Sender,
+    decoder: Decoder,
 }
 
 impl Shared {
     /// Takes the channel that another worker has opened.
-    pub(crate) fn incoming(&self, header: &ExchangeHeader) -> Result<Incoming, Status> {
+    fn incoming(&self, header: &ExchangeHeader) -> Result<Incoming, Status> {
         let attempt = self.find(&AttemptId::from_wire(header.attempt.as_ref())?)?;
         let [edge, from, to] = [header.edge, header.from, header.to].map(|it| it as usize);
         let channel = attempt.take_incoming(ChannelId { edge, from, to })?;
@@ -48,7 +48,7 @@ impl Shared {
 impl Attempt {
     /// Receives a channel until it ends or the attempt is stopped. After a failure it waits for that
     /// stop, so that the sending worker does not report a broken connection.
-    pub(crate) async fn receive(&self, receive: impl Future<Output = Result<()>>) {
+    async fn receive(&self, receive: impl Future<Output = Result<()>>) {
         match self.stop.run_until_cancelled(receive).await {
             None | Some(Ok(())) => return,
             // The task has failed, and reports that itself.
@@ -70,7 +70,7 @@ impl Attempt {
         }
     }
 
-    async fn send(&self, Outgoing { channel, receiver, peer, uses_links }: Outgoing) -> Result<()> {
+    async fn send(&self, Outgoing { channel, receiver, peer }: Outgoing) -> Result<()> {
         let (edge, shared) = (&self.graph.edges[channel.edge], &self.shared);
         let header = ExchangeHeader {
             attempt: Some(self.to_wire()),
@@ -79,18 +79,13 @@ impl Attempt {
             to: channel.to as u32,
             worker_id: shared.config.id.clone(),
         };
-        if !uses_links {
-            let encoder = Encoder::new(&edge.schema, edge.changelog)?;
-            return send_channel(shared.peers.client(&peer)?, &peer, header, encoder, receiver)
-                .await;
-        }
         let context = format!(
             "send rows to worker {} at {} ({})",
             peer.worker,
             peer.address,
             describe(&header)
         );
-        let encoder = Encoder::for_link(&edge.schema, edge.changelog)?;
+        let encoder = Encoder::new(&edge.schema, edge.changelog)?;
         let lane = shared.peers.link(&peer).open_lane(header);
         let send =
             send_lane(lane, receiver, encoder, self.graph.settings.buffer_timeout / 2, context);

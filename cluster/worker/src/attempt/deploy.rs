@@ -51,8 +51,6 @@ pub(crate) struct Outgoing {
     pub(crate) channel: ChannelId,
     pub(crate) receiver: Receiver,
     pub(crate) peer: Peer,
-    /// Whether it goes over a link, and not over gRPC.
-    pub(crate) uses_links: bool,
 }
 
 /// Builds the tasks that a request places on this worker.
@@ -67,13 +65,16 @@ pub(crate) fn build(
     let graph = request.graph.as_ref().ok_or_else(|| invalid("no graph"))?;
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
+    if !request.uses_links && !placement.is_alone() {
+        return Err(invalid("the leader still knows a node of release 0.2; restart the leader"));
+    }
     let sources = local_sources(&graph, &placement, request.known_splits)?;
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let state = download(&graph, &placement, request.state, config, Arc::clone(&memory));
     let splits = splits_by_task(&request.splits);
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
 
-    let (channels, outgoing, incoming) = wire(&graph, &placement, request.uses_links);
+    let (channels, outgoing, incoming) = wire(&graph, &placement);
     let state_directory = state_directory(&request.state_directory)?;
     let (mut commands, mut metrics) = (BTreeMap::new(), BTreeMap::new());
     let mut results = Results::default();
@@ -120,21 +121,19 @@ pub(crate) fn build(
 fn wire(
     graph: &JobGraph,
     placement: &Placement,
-    uses_links: bool,
 ) -> (BTreeMap<TaskId, TaskChannels>, Vec<Outgoing>, HashMap<ChannelId, Sender>) {
     let (mut outgoing, mut incoming) = (Vec::new(), HashMap::new());
-    let is_alone = placement.is_alone();
     let channels = wire_groups(
         graph,
         |task| placement.is_here(task),
-        |task| (&placement.peers[&task].worker, (!uses_links && !is_alone).then_some(task)),
+        |task| &placement.peers[&task].worker,
         |channel, end| match end {
             RemoteEnd::Comes(sender) => {
                 incoming.insert(channel, sender);
             }
             RemoteEnd::Leaves(receiver) => {
                 let peer = placement.receiver_of(graph, channel);
-                outgoing.push(Outgoing { channel, receiver, peer, uses_links });
+                outgoing.push(Outgoing { channel, receiver, peer });
             }
         },
     );

@@ -43,7 +43,6 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::Instrument as _;
 
-pub(crate) use self::channels::Incoming;
 use self::deploy::{Deployment, Outgoing, StateDownload, assign_state};
 pub(crate) use self::registry::Shared;
 use crate::identity::{self, AttemptId};

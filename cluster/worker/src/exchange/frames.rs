@@ -15,11 +15,11 @@ use bytes::Bytes;
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::graph::ChangelogMode;
 use rainstorm_engine::{Error, Result, views};
-use rainstorm_jobs::codec::{check_size, encode_streams, pieces};
+use rainstorm_jobs::codec::{check_size, encode_streams};
 
 /// The name of the column that carries weights.
 const WEIGHT: &str = "__weight";
-/// On a link, only a batch above this size is cut into pieces.
+/// Only a batch above this size is cut into pieces.
 const WHOLE_BYTES_MAX: usize = 16 << 20;
 
 /// The columns of a stream and whether weights follow them.
@@ -116,34 +116,17 @@ impl Encoder {
     /// # Errors
     /// `Compute` if Arrow has no encoding for one of the types.
     pub(crate) fn new(rows: &SchemaRef, changelog: ChangelogMode) -> Result<Self> {
-        Self::of(Layout::new(rows, changelog))
-    }
-
-    /// Like [`new`](Self::new), for a channel on a link.
-    pub(crate) fn for_link(rows: &SchemaRef, changelog: ChangelogMode) -> Result<Self> {
-        Self::of(Layout::new(rows, changelog).with_offsets())
-    }
-
-    fn of(layout: Layout) -> Result<Self> {
+        let layout = Layout::new(rows, changelog).with_offsets();
         let stream = StreamEncoder::try_new(&layout.wire)
             .map_err(|error| Error::compute("encode a channel's schema", error))?;
         Ok(Self { layout, stream })
     }
 
-    /// Encodes a batch as the next pieces of the stream, each small enough for one message.
+    /// Encodes a batch as the next pieces of the stream. Each piece keeps the buffers of its columns,
+    /// and names its rows.
     ///
     /// # Errors
     /// `Compute` if the batch has other columns; `Invalid` if a row is too large.
-    pub(crate) fn encode_pieces(&mut self, batch: &Batch) -> Result<Vec<Bytes>> {
-        if batch.num_rows() == 0 {
-            return Ok(Vec::new());
-        }
-        let rows = self.layout.on_wire(batch)?;
-        pieces(&rows).iter().map(|rows| self.encode_rows(rows)).collect()
-    }
-
-    /// Like [`encode_pieces`](Self::encode_pieces), but each piece keeps the buffers of its columns, and
-    /// names its rows.
     pub(crate) fn encode_buffers(
         &mut self,
         batch: &Batch,
@@ -163,15 +146,6 @@ impl Encoder {
         Ok(encoded)
     }
 
-    /// Encodes a whole batch as the next piece of the stream.
-    ///
-    /// # Errors
-    /// `Compute` if the batch has other columns; `Invalid` if it is too large.
-    #[cfg(test)]
-    pub(crate) fn encode(&mut self, batch: &Batch) -> Result<Bytes> {
-        self.encode_rows(&self.layout.on_wire(batch)?)
-    }
-
     fn buffers(&mut self, rows: &RecordBatch) -> Result<Vec<Buffer>> {
         let buffers = self
             .stream
@@ -179,15 +153,6 @@ impl Encoder {
             .map_err(|error| Error::compute("encode rows for the wire", error))?;
         check_size(buffers.iter().map(Buffer::len).sum())?;
         Ok(buffers)
-    }
-
-    fn encode_rows(&mut self, rows: &RecordBatch) -> Result<Bytes> {
-        let buffers = self.buffers(rows)?;
-        let mut piece = Vec::with_capacity(buffers.iter().map(Buffer::len).sum());
-        for buffer in &buffers {
-            piece.extend_from_slice(buffer);
-        }
-        Ok(piece.into())
     }
 }
 
@@ -204,15 +169,10 @@ impl Decoder {
         Self { layout: Layout::new(rows, changelog), stream: StreamDecoder::new() }
     }
 
-    /// Decodes the next piece of the stream.
+    /// Decodes the next piece of the stream. The columns share the buffer if it is aligned.
     ///
     /// # Errors
     /// `Compute` or `Invalid` if the piece does not hold one batch of these columns.
-    pub(crate) fn decode(&mut self, piece: Bytes) -> Result<Batch> {
-        self.decode_buffer(piece.into())
-    }
-
-    /// Like [`decode`](Self::decode). The columns share the buffer if it is aligned.
     pub(crate) fn decode_buffer(&mut self, mut piece: Buffer) -> Result<Batch> {
         // Arrow panics if the metadata names bytes outside the body.
         let batch = catch_unwind(AssertUnwindSafe(|| self.stream.decode(&mut piece)))

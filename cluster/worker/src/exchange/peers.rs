@@ -4,12 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::{Error, Result};
-use rainstorm_net::deadline::Connection;
-use rainstorm_net::dial::{self, Caller};
-use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::dial::Caller;
 use rainstorm_net::link::connect;
-use rainstorm_proto::worker::worker_client::WorkerClient;
 
 use super::link::Link;
 
@@ -24,7 +20,6 @@ pub(crate) struct Peer {
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     caller: Caller,
-    channels: Mutex<HashMap<Arc<str>, Connection>>,
     links: Mutex<HashMap<Arc<str>, Weak<Link>>>,
 }
 
@@ -45,27 +40,5 @@ impl Peers {
             links.insert(Arc::clone(&peer.address), Arc::downgrade(&link));
             link
         })
-    }
-
-    /// Returns a client of a worker.
-    ///
-    /// # Errors
-    /// `Invalid` if the address is malformed.
-    pub(crate) fn client(&self, peer: &Peer) -> Result<WorkerClient<Connection>> {
-        let mut channels = lock(&self.channels);
-        let channel = if let Some(channel) = channels.get(&peer.address) {
-            channel.clone()
-        } else {
-            let channel =
-                dial::exchange_connection(&peer.address, &self.caller).map_err(|error| {
-                    let Peer { worker, address } = peer;
-                    Error::Invalid(format!("address '{address}' of worker {worker}: {error}"))
-                })?;
-            channels.insert(Arc::clone(&peer.address), channel.clone());
-            channel
-        };
-        Ok(WorkerClient::new(channel)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES))
     }
 }

@@ -1,27 +1,21 @@
-//! The gRPC service through which the master commands a worker, and workers exchange rows.
+//! The gRPC service through which the master commands a worker.
 
 use std::pin::Pin;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use rainstorm_engine::connector::timeline::Timestamp;
 use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::worker as proto;
-use rainstorm_proto::worker::exchange_request::Message;
 use rainstorm_proto::worker::worker_server;
-use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::Worker;
-use crate::attempt::{Attempt, Incoming, deploy};
-use crate::exchange::receive_channel;
+use crate::attempt::{Attempt, deploy};
 use crate::identity::AttemptId;
 use crate::results;
-
-/// The capacity of the queue of credit grants.
-const QUEUED_REPLIES: usize = 4;
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -132,20 +126,9 @@ impl worker_server::Worker for Worker {
 
     async fn exchange(
         &self,
-        request: Request<Streaming<proto::ExchangeRequest>>,
+        _: Request<Streaming<proto::ExchangeRequest>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
-        let mut requests = request.into_inner();
-        let first = requests.next().await.transpose()?.and_then(|first| first.message);
-        let Some(Message::Header(header)) = first else {
-            return Err(Status::invalid_argument("an exchange stream must start with a header"));
-        };
-        let Incoming { attempt, channel, decoder } = self.shared.incoming(&header)?;
-        let (replies, stream) = mpsc::channel(QUEUED_REPLIES);
-        tokio::spawn(async move {
-            let receive = receive_channel(&header, &mut requests, channel, decoder, &replies);
-            attempt.receive(receive).await;
-        });
-        Ok(Response::new(ReceiverStream::new(stream)))
+        Err(Status::unimplemented("since release 0.4, workers exchange rows only over links"))
     }
 }
 

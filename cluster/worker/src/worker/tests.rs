@@ -28,7 +28,7 @@ use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{OperatorId, StageId};
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_net::deadline::Connection;
-use rainstorm_net::dial::Caller;
+use rainstorm_net::dial::{self, Caller};
 use rainstorm_proto::master::report_request::Report;
 use rainstorm_proto::master::{FailureKind, ReportRequest, SnapshotReport};
 use rainstorm_proto::worker as proto;
@@ -43,7 +43,6 @@ use rainstorm_net::listen::tuned;
 use rainstorm_net::refusals::Refusals;
 
 use super::*;
-use crate::exchange::{Peer, Peers};
 
 impl Worker {
     fn runs_anything(&self) -> bool {
@@ -114,8 +113,8 @@ impl Cluster {
             let links = Links { own, refusals, serve: move |link| linked.serve_link(link) };
             let server = server.serve_with_incoming(links.among_open(connections));
             servers.push(tokio::spawn(async move { server.await.unwrap() }));
-            let peer = Peer { worker: format!("w{n}").into(), address: address.as_str().into() };
-            clients.push(Peers::default().client(&peer).unwrap());
+            let connection = dial::connection(&address, &Caller::default());
+            clients.push(WorkerClient::new(connection.unwrap()));
             peers.push(proto::Peer { worker_id: format!("w{n}"), address });
             workers.push(worker);
         }
@@ -149,8 +148,7 @@ impl Cluster {
             state_directory: "jobs/test/state".into(),
             writes_as: "test".into(),
             known_splits: Vec::new(),
-            // A restored attempt uses the channels of release 0.2.
-            uses_links: attempt == 0,
+            uses_links: true,
         };
         for client in &mut self.clients {
             client.deploy(request.clone()).await?;

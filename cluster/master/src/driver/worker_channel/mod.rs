@@ -153,7 +153,7 @@ impl WorkerChannel {
                 return None;
             }
             Command::EndSources(stages) => self.end_sources(&stages).await,
-            // Starting an attempt again does nothing, also on a worker of release 0.2.
+            // Starting an attempt again does nothing.
             Command::Probe => Err(self.start().await.err().filter(is_transport_error)?),
             Command::Stop => {
                 // Counts as stopped in any case. The failure detector handles a worker that does

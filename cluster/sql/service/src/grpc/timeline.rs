@@ -50,8 +50,7 @@ impl TimelineService for TimelineApi {
         let opener = Arc::clone(leader(&self.0)?.coordinator.runner.timeline());
         let request = serde_json::from_slice(&request.into_inner().json)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let timeline = opener.timeline().await.map_err(status_of)?;
-        let timeline = timeline.ok_or_else(|| Status::unavailable("the timeline is not open"))?;
+        let timeline = opener.open().await.map_err(status_of)?;
         let reply = Box::pin(timeline.answer(request)).await.map_err(status_of)?;
         let json = encode(reply).await?;
         let pieces = (0..json.len()).step_by(PIECE_BYTES).map(move |start| {

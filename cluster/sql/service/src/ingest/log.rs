@@ -17,7 +17,6 @@ use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
 
 use super::readers::Readers;
 use crate::own_thread::on_own_thread;
-use crate::upgrade::ingest::HeadWriter;
 
 /// Commits are copied to the files at this age, size or number.
 const FLUSH_AGE: Duration = Duration::from_secs(30);
@@ -40,7 +39,7 @@ pub(super) struct Shared {
 /// The outcomes of the requests of one commit.
 pub(super) struct Committed {
     pub(super) outcomes: Vec<Outcome>,
-    /// The table has their rows at this timestamp. It is 0 while the timeline is off.
+    /// The table has their rows at this timestamp.
     pub(super) at: Timestamp,
 }
 
@@ -83,7 +82,6 @@ impl Sizes {
 pub(super) struct Log {
     shared: Arc<Shared>,
     definition: Arc<Definition>,
-    head_writer: HeadWriter,
     /// Held during a commit. `None` before the first. It is locked before `files`.
     keys: AsyncMutex<Option<Keys>>,
     files: AsyncMutex<StoredLog>,
@@ -98,7 +96,6 @@ impl Log {
         Self {
             shared: Arc::clone(shared),
             definition: Arc::new(log_definition(name, url)),
-            head_writer: HeadWriter::new(&shared.context),
             keys: AsyncMutex::default(),
             files: AsyncMutex::new(StoredLog::new(url, &shared.context)),
             is_open: AtomicBool::new(false),
@@ -113,28 +110,7 @@ impl Log {
         settings: &LogSettings,
         requests: &[Append],
     ) -> Result<Committed> {
-        let opener = &self.shared.timeline;
-        loop {
-            if let Some(timeline) = opener.timeline().await? {
-                return self.commit(&timeline, settings, requests).await;
-            }
-            let stored = Box::pin(self.head_writer.append(settings, requests, opener)).await?;
-            let Some(outcomes) = stored else { continue };
-            let Some(timeline) = opener.timeline().await? else {
-                return Ok(Committed { outcomes, at: Timestamp::default() });
-            };
-            // The timeline has been switched on meanwhile, and must have the rows before the reply.
-            drop(self.files(&timeline).await?);
-            return Ok(Committed { outcomes, at: timeline.now() });
-        }
-    }
-
-    async fn commit(
-        self: &Arc<Self>,
-        timeline: &Arc<Timeline>,
-        settings: &LogSettings,
-        requests: &[Append],
-    ) -> Result<Committed> {
+        let timeline = &self.shared.timeline.open().await?;
         let (context, url) = (&self.shared.context, self.definition.url());
         let mut keys = self.keys.lock().await;
         let is_behind = lock(&self.sizes).unstored >= UNSTORED_BYTES_MAX;
@@ -186,11 +162,10 @@ impl Log {
         Ok(Space { used: lock(&self.sizes).used(), limit, slowest })
     }
 
-    /// Locks the files. The first call creates them, or takes them over from the [`HeadWriter`].
+    /// Locks the files. The first call creates them, or takes over those of release 0.2.
     async fn files(&self, timeline: &Arc<Timeline>) -> Result<MutexGuard<'_, StoredLog>> {
         let mut files = self.files.lock().await;
         if !self.is_open.load(Ordering::Acquire) {
-            self.head_writer.close().await;
             let end_row = Box::pin(using_reserve(files.open())).await?;
             Box::pin(timeline.define_log(&self.definition, end_row)).await?;
             self.measure(&files);
@@ -238,9 +213,7 @@ impl Log {
     /// Removes the rows and keys that have expired, and copies the commits that are due. After its first
     /// call it does no I/O if there are none.
     pub(super) async fn maintain(self: &Arc<Self>, settings: &LogSettings) -> Result<()> {
-        let Some(timeline) = self.shared.timeline.timeline().await? else {
-            return Box::pin(self.head_writer.expire(settings)).await;
-        };
+        let timeline = self.shared.timeline.open().await?;
         drop(self.files(&timeline).await?);
         let first = timeline.latest(&settings.url)?.changes.first().map(|change| change.at.ms());
         let age_ms = FLUSH_AGE.min(settings.retention).as_millis() as i64;

@@ -91,8 +91,7 @@ impl Ingest {
         urls.extend(stored.union(&awaited).cloned());
         // The catalog is read last, so it has the table of each new log.
         let snapshot = self.planner.catalog.snapshot().await?;
-        // Without the timeline, the position of a job that has ended counts until it is removed here.
-        let mut is_settled = self.shared.timeline.is_enabled().await?;
+        let mut is_settled = true;
         survey.tables = tables_of(&snapshot.catalog);
         let mut result = Ok(());
         for url in urls {
@@ -130,7 +129,7 @@ impl Ingest {
 
     /// Copies the commits that the timeline still has of a log that no table has.
     async fn flush_without_table(&self, url: &str) -> Result<()> {
-        let Some(timeline) = self.shared.timeline.timeline().await? else { return Ok(()) };
+        let timeline = self.shared.timeline.open().await?;
         if timeline.latest(url).is_ok_and(|log| !log.changes.is_empty()) {
             let log = self.queue(url, url).log;
             lock(&self.queues).remove(url);
@@ -142,15 +141,15 @@ impl Ingest {
     /// Deletes the log of a dropped table, or only marks it while a job or a view has a position in it.
     /// Returns whether it has been deleted.
     async fn retire(&self, url: &str, has_job: bool) -> Result<bool> {
-        let (context, timeline) = (&self.shared.context, self.shared.timeline.timeline().await?);
-        let has_view = timeline.as_ref().is_some_and(|timeline| !timeline.views_of(url).is_empty());
+        let (context, timeline) = (&self.shared.context, self.shared.timeline.open().await?);
+        let has_view = !timeline.views_of(url).is_empty();
         let is_held = has_job || has_view;
         if is_held {
             self.flush_without_table(url).await?;
             using_reserve(LogWriter::mark_dropped(context, url)).await?;
         }
         lock(&self.queues).remove(url);
-        if let Some(timeline) = timeline.filter(|_| !has_view) {
+        if !has_view {
             timeline.remove(url).await?;
         }
         if !is_held {

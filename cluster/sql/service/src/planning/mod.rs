@@ -12,14 +12,14 @@ use std::time::Duration;
 use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
+use rainstorm_engine::Error;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
-use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
-use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
@@ -141,7 +141,6 @@ pub(crate) struct ScriptPlanner {
     storage: Storage,
     /// The name under which this master opens checkpoint stores.
     writer: String,
-    timeline: Arc<Opener>,
 }
 
 impl ScriptPlanner {
@@ -150,18 +149,13 @@ impl ScriptPlanner {
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()).in_cluster(timeline),
             sessions: Sessions::default(),
-            users: Arc::new(Users::new(
-                Arc::clone(&files),
-                Arc::clone(&node.clock),
-                Arc::clone(&node.members),
-            )),
+            users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
             members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
             writer: node.writer.clone(),
-            timeline: Arc::clone(timeline),
             planner,
             files,
         }
@@ -236,25 +230,9 @@ impl ScriptPlanner {
         }
     }
 
-    /// Returns the inference for one script. Without `stored` choices the planner makes its own, unless
-    /// a master of release 0.2, which knows none, may have to resume the script.
+    /// Returns the inference for one script. Without `stored` choices the planner makes its own.
     fn inference(&self, inferred: InferredTables, stored: Option<&PlanChoices>) -> FileInference {
-        let none = self.has_release_0_2().then(PlanChoices::new);
-        FileInference::new(self.storage.clone(), inferred).with_choices(stored.or(none.as_ref()))
-    }
-
-    /// Returns whether a rolling upgrade from release 0.2 is under way.
-    pub(crate) fn has_release_0_2(&self) -> bool {
-        self.members.has_release("0.2")
-    }
-
-    /// Refuses PostgreSQL's dialect while a node lacks its functions and cannot read its definitions.
-    fn check_dialect(&self, session: &Session) -> Result<(), Failure> {
-        if session.settings.is_postgres() && self.has_release_0_2() {
-            let message = "the dialect postgres needs release 0.3 or later on every node";
-            return Err(Failure::new(ErrorKind::Invalid, message));
-        }
-        Ok(())
+        FileInference::new(self.storage.clone(), inferred).with_choices(stored)
     }
 
     /// Infers the types of the parameters of a session's statement.
@@ -326,27 +304,6 @@ impl ScriptPlanner {
         Ok(accounts.for_script())
     }
 
-    /// Returns how far a script may rely on the timeline. The job of a view that release 0.2 has
-    /// built keeps its plan.
-    async fn timeline_use(&self, request: &ExecuteRequest) -> TimelineUse {
-        let has = |variable| request.variables.contains_key(variable);
-        if has(VIEW_VARIABLE) {
-            let is_new = has(TICKED_VARIABLE) && !has(MOVED_VARIABLE);
-            return if is_new { TimelineUse::Reads } else { TimelineUse::None };
-        }
-        let is_restorable = request.session.is_empty()
-            || request.detached
-            || !request.job_name.is_empty()
-            || request.restore.is_some()
-            || !request.from.is_empty();
-        // A script that needs no storage runs while that cannot be read.
-        match self.timeline.is_enabled().await {
-            Ok(false) => TimelineUse::None,
-            _ if is_restorable => TimelineUse::Reads,
-            _ => TimelineUse::Writes,
-        }
-    }
-
     async fn plan_in(
         &self,
         mut session: Session,
@@ -358,7 +315,7 @@ impl ScriptPlanner {
         let before = session.clone();
         apply_settings(&mut session, request)?;
         let reads = session.settings.reads();
-        session.settings.use_timeline(self.timeline_use(request).await);
+        session.settings.use_timeline(timeline_use(request));
         let own: BTreeMap<_, _> = changed(&session);
         let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
         for (key, value) in restored() {
@@ -373,7 +330,6 @@ impl ScriptPlanner {
         let user = User::of(&script.variables);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, mut steps) = planned.await?;
-        self.check_dialect(&session)?;
         connect_moved_view(request, &session, &mut steps)?;
         connect_sink(request, &mut steps)?;
         reset_script_state(&mut session);
@@ -416,6 +372,22 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Returns how far a script may rely on the timeline. The job of a view that release 0.2 has built
+/// keeps its plan.
+fn timeline_use(request: &ExecuteRequest) -> TimelineUse {
+    let has = |variable| request.variables.contains_key(variable);
+    if has(VIEW_VARIABLE) {
+        let is_new = has(TICKED_VARIABLE) && !has(MOVED_VARIABLE);
+        return if is_new { TimelineUse::Reads } else { TimelineUse::None };
+    }
+    let is_restorable = request.session.is_empty()
+        || request.detached
+        || !request.job_name.is_empty()
+        || request.restore.is_some()
+        || !request.from.is_empty();
+    if is_restorable { TimelineUse::Reads } else { TimelineUse::Writes }
 }
 
 pub(crate) fn session_of(shared: &Snapshot, own: &SessionState) -> Session {

@@ -55,7 +55,7 @@ impl ScriptPlanner {
         let first = self.plan_as(&session, request, &kept).await;
         let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
         if is_stopped || request.restore.is_none() && request.from.is_empty() {
-            return Ok(self.resumable_by_all(first?, &session, request, kept).await);
+            return first;
         }
         let mut started = self.started(&session, request, first.as_ref().ok(), resumed).await?;
         if resumed.is_some() {
@@ -73,40 +73,16 @@ impl ScriptPlanner {
         };
         let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
         if started.version == SemanticsVersion::CURRENT || has_no_job {
-            return Ok(self.resumable_by_all(current?, &session, request, started).await);
+            return current;
         }
         let old = self.plan_as(&session, request, &started).await?;
         let old = Planned { keeps_old_results: true, ..old };
         Ok(match current {
-            Ok(current) if have_equal_graphs(&old, &current) => {
-                self.resumable_by_all(current, &session, request, started).await
-            }
+            Ok(current) if have_equal_graphs(&old, &current) => current,
             // What the script defines outlives its jobs.
             Ok(current) => Planned { session: current.session, ..old },
             Err(_) => old,
         })
-    }
-
-    /// Makes the jobs of a script record version 2 during a rolling upgrade, if that version gives
-    /// the same graphs. A master of release 0.2 may still become the leader, and would refuse to
-    /// resume a job of version 3.
-    async fn resumable_by_all(
-        &self,
-        current: Planned,
-        session: &Session,
-        request: &ExecuteRequest,
-        started: Started,
-    ) -> Planned {
-        if !self.has_release_0_2() || current.durable_jobs().next().is_none() {
-            return current;
-        }
-        let earlier = Started { version: SemanticsVersion::V2, ..started };
-        match self.plan_as(session, request, &earlier).await {
-            Ok(old) if have_equal_graphs(&old, &current) => {
-                Planned { semantics: old.semantics, ..current }
-            }
-            _ => current,
-        }
     }
 
     async fn plan_as(

@@ -168,7 +168,7 @@ impl Scripts {
         session.settings.transaction().is_none().then_some(())?;
         let name = request.variables.get(USER).map(|identity| name_of(identity));
         let path = shape.access_path(&session_of(&catalog, &session), name)?;
-        let timeline = self.runner.timeline().timeline().await.ok()??;
+        let timeline = self.runner.timeline().open().await.ok()?;
         let user = self.planner.users.sender_of(request).await.ok()?;
         let _permit = self.statements.plannings.admit(user.as_ref()).ok()?;
         let planned = self.planner.plan(request, None).await.ok()?;

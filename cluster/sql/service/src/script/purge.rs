@@ -154,9 +154,7 @@ impl Scripts {
         let user = snapshot.catalog.user_of(&url).map(str::to_owned);
         if user.is_none() {
             // The timeline would write the table's recent changes into the directory again.
-            if let Some(timeline) = self.runner.timeline().timeline().await? {
-                Box::pin(timeline.remove(&url)).await?;
-            }
+            Box::pin(self.runner.timeline().open().await?.remove(&url)).await?;
             // While the commit log exists, a running query fails instead of reading some of the files.
             let (commits, files) =
                 (directory.clone().join("_commits"), self.files_in(&directory).await?);

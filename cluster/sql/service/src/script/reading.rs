@@ -51,11 +51,9 @@ pub(crate) struct Read {
 }
 
 impl Scripts {
-    /// Returns the timeline for a statement that cannot run without it.
-    pub(crate) async fn timeline(&self, statement: &str) -> Result<Arc<Timeline>> {
-        self.runner.timeline().timeline().await?.ok_or_else(|| {
-            Error::Invalid(format!("{statement} needs release 0.3 or later on every node"))
-        })
+    /// Returns the timeline of this leader.
+    pub(crate) async fn timeline(&self, _statement: &str) -> Result<Arc<Timeline>> {
+        self.runner.timeline().open().await
     }
 
     /// Reads relations at one timestamp. With `in_files`, their files have all the rows.

@@ -145,10 +145,6 @@ impl ScriptRun {
         let manifest = match (config.restore.and(self.restored.get(&number)), &config.from) {
             (Some(checkpoint), _) => self.checkpoints(number).manifest(checkpoint).await?,
             (None, Some(path)) => restore::read_savepoint(&*self.scripts.node.files, path).await?,
-            // A master of that release may have to resume the job.
-            (None, None) if self.scripts.planner.has_release_0_2() => {
-                return Ok(restore::with_earlier_key_groups(graph.clone()));
-            }
             (None, None) => return Ok(graph.clone()),
         };
         Ok(restore::with_stored_ids(graph, &manifest))

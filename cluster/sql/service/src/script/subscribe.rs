@@ -45,10 +45,7 @@ impl ScriptRun {
 impl Scripts {
     /// Waits until the view has the session's writes, and then follows it.
     async fn serve(&self, mut subscriber: Subscriber, reader: &Reader) -> Result<(), Stop> {
-        let (opener, catalog) = (self.runner.timeline(), &self.planner.catalog);
-        let Some(timeline) = opener.timeline().await? else {
-            return upgrade::subscription::poll(&subscriber, catalog, opener).await;
-        };
+        let (timeline, catalog) = (self.runner.timeline().open().await?, &self.planner.catalog);
         let SubscriptionOptions { has_checkpoints, has_snapshot, as_of, .. } =
             subscriber.subscription.options;
         let (relations, mut reader) = ([Arc::clone(&subscriber.relation)], reader.clone());
@@ -86,7 +83,7 @@ impl Scripts {
         let checkpoint = match follower.checkpoint() {
             None if has_checkpoints => {
                 let files = &subscriber.subscription.files;
-                upgrade::subscription::last_checkpoint(files, &subscriber.context).await?
+                upgrade::views::last_checkpoint(files, &subscriber.context).await?
             }
             number => number.unwrap_or_default(),
         };

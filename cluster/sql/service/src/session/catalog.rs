@@ -3,7 +3,7 @@
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
 //! committed only if that snapshot is still current. A catalog in an older format is upgraded in
-//! memory. It is stored in the current format by the first commit after the timeline is enabled.
+//! memory. It is stored in the current format by the first commit.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +13,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutResult, UpdateV
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
-use rainstorm_planner::catalog::{Catalog, Change, Namespace};
+use rainstorm_planner::catalog::{Catalog, Change};
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::{CatalogFiles, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
@@ -82,26 +82,19 @@ impl SharedCatalog {
         }
     }
 
-    /// Allows the newest format to be written, once the timeline is enabled.
+    /// Lets commits hold back the jobs of sinks that gain columns.
     pub(crate) fn in_cluster(self, timeline: &Arc<Opener>) -> Self {
         Self { timeline: Some(Arc::clone(timeline)), ..self }
     }
 
-    async fn has_timeline(&self) -> Result<bool> {
-        match &self.timeline {
-            Some(timeline) => timeline.is_enabled().await,
-            None => Ok(false),
-        }
-    }
-
-    /// Stores the catalog in the newest format if the timeline is enabled. Release 0.2, which would
+    /// Stores a catalog of release 0.2 or earlier in the newest format. That release, which would
     /// miss the rows that are only on the timeline, then refuses it.
     ///
     /// # Errors
     /// As [`snapshot`](Self::snapshot) and [`commit`](Self::commit).
     pub(crate) async fn upgrade(&self) -> Result<()> {
         let base = self.snapshot().await?;
-        if base.version.is_some() && !base.is_for_timeline && self.has_timeline().await? {
+        if base.version.is_some() && !base.is_for_timeline {
             // Any commit that overtakes this one has the newest format too.
             self.commit(&base, &base.catalog).await?;
         }
@@ -133,26 +126,14 @@ impl SharedCatalog {
     /// Replaces `base` with `catalog`. Returns `false`, and changes nothing, if `base` is outdated.
     ///
     /// # Errors
-    /// `Storage` if the catalog cannot be written, and `Invalid` if it has a definition that not every
-    /// node can read.
+    /// `Storage` if the catalog cannot be written.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
         let (changes, mut widened) = (catalog.changes_since(&base.catalog), catalog.clone());
         // A sink gains a column together with its input, whichever statement or source adds it.
         let outdated_builds = widened.widen_sinks(&changes);
         let catalog = &widened;
-        let is_for_timeline = base.is_for_timeline || self.has_timeline().await?;
-        if !is_for_timeline {
-            check_readable_by_0_2(catalog, &changes)?;
-        }
         let (before, after) = (Arc::clone(base), catalog.clone());
-        let encode = move || {
-            let (stored, mut files) = before.stored.next(&before.catalog, &after);
-            if is_for_timeline {
-                return (stored, files);
-            }
-            (files.head, files.pages) = (after.to_document_for_0_2(), Vec::new());
-            (StoredCatalog::without_pages(&after), files)
-        };
+        let encode = move || before.stored.next(&before.catalog, &after);
         let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
@@ -177,7 +158,7 @@ impl SharedCatalog {
             Arc::new(Snapshot {
                 catalog: catalog.clone(),
                 version: Some(written.clone().into()),
-                is_for_timeline,
+                is_for_timeline: true,
                 stored,
                 dropped,
             })
@@ -256,20 +237,6 @@ impl SharedCatalog {
     }
 }
 
-/// Refuses a change that a master of release 0.2, which may become the leader, would misread.
-fn check_readable_by_0_2(catalog: &Catalog, changes: &[(Namespace, String, Change)]) -> Result<()> {
-    let mut names = changes.iter().filter(|(space, ..)| *space == Namespace::Relation);
-    let feature = names.find_map(|(_, name, _)| catalog.exact_table(name)?.feature_after_0_2());
-    match feature
-        .or_else(|| catalog.has_schemas_or_grants().then_some("a schema, a role or a grant"))
-    {
-        Some(feature) => {
-            Err(Error::Invalid(format!("{feature} needs release 0.3 or later on every node")))
-        }
-        None => Ok(()),
-    }
-}
-
 /// Reads the catalog from a cluster's files.
 ///
 /// # Errors
@@ -295,28 +262,12 @@ fn unreadable(cause: Error) -> Error {
 mod tests {
     use object_store::memory::InMemory;
     use rainstorm_base::time::{ClockRef, SystemClock};
-    use rainstorm_engine::connector::ConnectorContext;
-    use rainstorm_planner::script::Script;
-    use rainstorm_planner::session::Session;
 
     use super::*;
 
     fn shared(store: &Arc<InMemory>) -> SharedCatalog {
         let clock: ClockRef = Arc::new(SystemClock);
         SharedCatalog::new(Arc::clone(store) as _, Planner::new(&clock))
-    }
-
-    fn in_cluster(store: &Arc<InMemory>, is_upgraded: bool) -> SharedCatalog {
-        let files: Arc<dyn ObjectStore> = Arc::clone(store) as _;
-        let context = ConnectorContext::for_planning();
-        shared(store).in_cluster(&Opener::new(&files, &context, 1, move || is_upgraded))
-    }
-
-    fn planned(catalog: &SharedCatalog, text: &str) -> Catalog {
-        let (mut session, script) =
-            (Session::default(), Script { text: text.to_owned(), ..Script::default() });
-        catalog.planner.plan(&mut session, &script).unwrap();
-        session.catalog
     }
 
     async fn first_line(store: &InMemory) -> String {
@@ -338,47 +289,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_new_format_is_written_once_the_timeline_is_enabled_and_then_kept() {
-        let store = Arc::new(InMemory::new());
-        let defined = planned(&shared(&store), "CREATE MATERIALIZED VIEW v AS SELECT 'it''s' AS s");
-        for (is_upgraded, version) in [(false, 3), (true, 5), (false, 5)] {
-            let catalog = in_cluster(&store, is_upgraded);
-            assert!(catalog.commit(&catalog.snapshot().await.unwrap(), &defined).await.unwrap());
-            assert_eq!(first_line(&store).await, format!("-- rainstorm catalog {version}"));
-            let stored = shared(&store).snapshot().await.unwrap();
-            assert_eq!(stored.catalog.materialized_views().count(), 1);
-            assert_eq!(stored.catalog.to_script(), defined.to_script());
-        }
-    }
-
-    #[tokio::test]
     async fn an_upgrade_changes_only_the_format() {
         let store = Arc::new(InMemory::new());
         store.put(&Path::from(PATH), "CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
-        in_cluster(&store, false).upgrade().await.unwrap();
-        assert!(first_line(&store).await.starts_with("CREATE VIEW"));
-        in_cluster(&store, true).upgrade().await.unwrap();
+        shared(&store).upgrade().await.unwrap();
         assert_eq!(first_line(&store).await, "-- rainstorm catalog 5");
         assert!(shared(&store).snapshot().await.unwrap().catalog.relation("a").is_some());
-    }
-
-    #[tokio::test]
-    async fn a_mixed_cluster_stores_nothing_that_release_0_2_cannot_read() {
-        let catalog = in_cluster(&Arc::new(InMemory::new()), false);
-        for (text, feature) in [
-            ("CREATE TABLE t (a INT); CREATE INDEX ON t (a)", "CREATE INDEX"),
-            (
-                "CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '0.05' SECOND AS SELECT 1 AS a",
-                "a FRESHNESS below 0.1 seconds",
-            ),
-        ] {
-            let base = catalog.snapshot().await.unwrap();
-            let error = catalog.commit(&base, &planned(&catalog, text)).await.unwrap_err();
-            assert_eq!(
-                error.to_string(),
-                format!("{feature} needs release 0.3 or later on every node")
-            );
-        }
     }
 
     #[test]

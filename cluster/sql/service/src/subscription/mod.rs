@@ -245,9 +245,4 @@ impl Subscriber {
         let named = catalog.exact_table(&self.subscription.view.name).filter(serves);
         named.or_else(|| catalog.tables().find(serves)).map(|table| &**table)
     }
-
-    /// Fails unless the catalog still serves the build.
-    pub(crate) async fn check_served(&self, catalog: &SharedCatalog) -> Result<(), Stop> {
-        self.listed(&catalog.snapshot().await?.catalog).map(drop).ok_or_else(|| self.dropped())
-    }
 }

@@ -14,7 +14,7 @@ use rainstorm_engine::{Error, RowKind, row_kinds};
 use crate::key_order::order_by;
 
 /// The name of a subscription in errors about memory.
-pub(crate) const MEMORY_HOLDER: &str = "a subscription";
+pub(super) const MEMORY_HOLDER: &str = "a subscription";
 
 /// Net changes in the order in which they are shown: the deletions, and then the others by key.
 pub(crate) struct NetChanges {

@@ -1,9 +1,11 @@
-//! The builds of views that are not on the timeline. Release 0.2 has started them, or this release
+//! The builds of views that are not on the timeline. Release 0.2 has started them, or release 0.3
 //! while a node of 0.2 was a member. Their jobs commit to the checkpoint store, and write files.
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::feed::Feed;
+use rainstorm_engine::connector::{ConnectorContext, TableOptions};
 use rainstorm_jobs::{CheckpointStore, Manifest};
 
 /// Returns the last checkpoint of such a build whose number is at most `max`.
@@ -20,4 +22,12 @@ pub(crate) async fn stored_ms(
 ) -> Option<TimestampMs> {
     let last = *store.head().await.ok()??.head.checkpoints.last()?;
     Some(files.head(&store.path_of(&last)).await.ok()?.last_modified.timestamp_millis())
+}
+
+/// Returns the number of the last checkpoint that has written to its files.
+pub(crate) async fn last_checkpoint(
+    files: &TableOptions,
+    context: &ConnectorContext,
+) -> Result<u64> {
+    Ok(Feed::new(files, context)?.advance().await?.unwrap_or_default())
 }

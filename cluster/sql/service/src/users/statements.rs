@@ -30,11 +30,6 @@ impl Users {
             }
             _ => Ok(()),
         };
-        if let UserCommand::Create { role: Role::None, .. }
-        | UserCommand::Alter { role: Some(Role::None), .. } = command
-        {
-            self.check_masters_are_upgraded("the role none")?;
-        }
         let message = match command {
             UserCommand::Create { name, password, role, if_not_exists } => {
                 self.create(planned.new_identity(&name), password, role, if_not_exists).await?

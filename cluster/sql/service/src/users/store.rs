@@ -9,7 +9,6 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_engine::{Error, Result};
-use rainstorm_membership::MembershipRef;
 use rainstorm_planner::user::{ROLE, Role, SUBMITTER, USER, User, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use rainstorm_proto::session::{GetLoginRequest, Login};
@@ -88,7 +87,6 @@ impl File {
 pub(crate) struct Users {
     store: Arc<dyn ObjectStore>,
     pub(super) clock: ClockRef,
-    pub(super) members: MembershipRef,
     /// Logs the statements that are refused.
     pub(crate) log: AccessLog,
     /// `None` if the stored version is unknown.
@@ -98,13 +96,9 @@ pub(crate) struct Users {
 }
 
 impl Users {
-    pub(crate) fn new(
-        store: Arc<dyn ObjectStore>,
-        clock: ClockRef,
-        members: MembershipRef,
-    ) -> Self {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>, clock: ClockRef) -> Self {
         let log = AccessLog::new(Arc::clone(&clock));
-        Self { store, clock, members, log, cached: watch::Sender::new(None), io: Mutex::default() }
+        Self { store, clock, log, cached: watch::Sender::new(None), io: Mutex::default() }
     }
 
     /// Returns the user who has a token, or what is needed to check the password of a client.

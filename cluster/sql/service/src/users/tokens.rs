@@ -6,7 +6,6 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StringArray, TimestampMillisecondArray};
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::{Error, Result};
-use rainstorm_membership::{Member, Role};
 use rainstorm_planner::user::{TokenAction, User};
 use rainstorm_proto::client::execute_event::Event;
 use ring::digest::{SHA256, digest};
@@ -89,9 +88,6 @@ impl Users {
         is_restricted: bool,
         now_ms: TimestampMs,
     ) -> Result<String> {
-        if is_restricted {
-            self.check_masters_are_upgraded("a restricted token, such as the console's,")?;
-        }
         let token = format!("{PREFIX}{}", hex::encode([random()?, random()?].concat()));
         let expires_ms = lifetime.map(|it| now_ms + it.as_millis() as i64);
         let stored = Token { hash: hash_of(&token), created_ms: now_ms, expires_ms, is_restricted };
@@ -109,20 +105,6 @@ impl Users {
             Err(Error::Invalid(format!("user '{owner}' {problem}")))
         };
         self.update(create).await
-    }
-
-    /// A master of release 0.2 cannot read users that have a newer feature. If it became the
-    /// leader, nobody could log in.
-    pub(super) fn check_masters_are_upgraded(&self, feature: &str) -> Result<()> {
-        let is_old =
-            |it: &Member| it.version.starts_with("0.2.") && it.roles.contains(&Role::Master);
-        let mut members = self.members.members().into_iter().map(|(member, _)| member);
-        let Some(old) = members.find(is_old) else { return Ok(()) };
-        Err(Error::Invalid(format!(
-            "{feature} needs release 0.3 on all masters, but {} \
-             runs {}; finish the upgrade first",
-            old.id, old.version
-        )))
     }
 }
 

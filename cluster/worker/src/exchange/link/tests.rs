@@ -27,7 +27,7 @@ fn rows(count: i64, width: usize) -> Batch {
 /// Starts to send a channel. Returns its sender, and the outcome.
 fn start_sending(link: &Arc<Link>) -> (Sender, JoinHandle<Result<()>>) {
     let ((sender, messages), lane) = (channel(1), link.open_lane(ExchangeHeader::default()));
-    let encoder = Encoder::for_link(&rows(0, 0).schema(), Retract).unwrap();
+    let encoder = Encoder::new(&rows(0, 0).schema(), Retract).unwrap();
     (sender, tokio::spawn(send_lane(lane, messages, encoder, Duration::ZERO, "send".to_owned())))
 }
 

@@ -88,10 +88,8 @@ impl Scripts {
         } else {
             catalog.tables().filter_map(|table| Some(table.generation()?.source)).collect()
         };
-        if seen.is_none()
-            && snapshot.has_dropped_a_source()
-            && let Some(timeline) = self.runner.timeline().timeline().await?
-        {
+        if seen.is_none() && snapshot.has_dropped_a_source() {
+            let timeline = self.runner.timeline().open().await?;
             let stored =
                 timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
             ids.extend(stored.map(|id| id.source).filter(|id| snapshot.has_dropped(id)));

@@ -191,7 +191,7 @@ impl Scripts {
             if let Some(why) = &start.refusal {
                 return Err(refused(why).into());
             }
-            let stored = StoredBuild { scripts: self, build: &build, timeline: Some(&timeline) };
+            let stored = StoredBuild { scripts: self, build: &build, timeline: &timeline };
             if !Box::pin(start.submit(stored, &timeline)).await? {
                 continue;
             }

@@ -72,12 +72,12 @@ impl Inputs {
     pub(super) fn moved(
         &self,
         now: &[Arc<TableDefinition>],
-        timeline: Option<&Timeline>,
+        timeline: &Timeline,
         is_sink: bool,
     ) -> Option<&str> {
         let continues = |then: &Arc<TableDefinition>, now: &TableDefinition| {
             let (before, after) = (then.options.get("path"), now.options.get("path"));
-            let successor = || timeline?.current(before?);
+            let successor = || timeline.current(before?);
             let is_rebuilt = now.view_id().is_some() && now.view_id() == then.view_id();
             before == after
                 || (is_sink || !is_rebuilt)

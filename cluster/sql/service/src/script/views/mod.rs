@@ -62,7 +62,7 @@ impl Scripts {
         self.reconcile_views();
         let start = || {
             let build = Arc::new(Build::new(name));
-            let reconciler = Box::pin(Reconciler::new(Arc::clone(self), Arc::clone(&build)).run());
+            let reconciler = Box::pin(Reconciler::run(Arc::clone(self), Arc::clone(&build)));
             tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(reconciler));
             build
         };
@@ -101,7 +101,7 @@ impl Scripts {
         if lock(&self.views.builds).is_empty() {
             return;
         }
-        let Ok(Some(timeline)) = self.runner.timeline().timeline().await else { return };
+        let Ok(timeline) = self.runner.timeline().open().await else { return };
         for relation in timeline.relations().iter().filter(|it| timeline.is_view(it.url())) {
             if let Some((_, name)) = relation.url().rsplit_once('/') {
                 self.reconcile(name);
@@ -170,19 +170,16 @@ impl Scripts {
     }
 }
 
-/// Returns the definitions and the request of a view's newest build. If it `is_ticked`, it is on the
-/// timeline.
+/// Returns the definitions and the request of a view's newest build.
 pub(crate) fn job_of(
     view: &TableDefinition,
     record: &Materialization,
     catalog: &Catalog,
     removals: &BTreeMap<String, u64>,
-    is_ticked: bool,
 ) -> (Catalog, ExecuteRequest) {
-    let job = if is_ticked { Materialization::ticked_job } else { Materialization::job };
-    let (definitions, text) = job(record, view, catalog, removals);
-    let markers = [Some(VIEW_VARIABLE), is_ticked.then_some(TICKED_VARIABLE)].into_iter().flatten();
-    let markers = markers.map(|marker| (marker.to_owned(), view.name.clone()));
+    let (definitions, text) = record.ticked_job(view, catalog, removals);
+    let markers =
+        [VIEW_VARIABLE, TICKED_VARIABLE].map(|marker| (marker.to_owned(), view.name.clone()));
     let sink = view.is_sink().then(|| relation_of_newest(view, record)).flatten();
     let sink =
         sink.map(|relation| (SINK_VARIABLE.to_owned(), serde_json::json!(relation).to_string()));

@@ -1,6 +1,5 @@
 //! Decides when a build of release 0.2 [moves](crate::upgrade::view_move) to the timeline.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -17,19 +16,12 @@ use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
 use crate::script::Scripts;
 use crate::upgrade::view_move::{Move, mark_as_moved};
 
-/// How often a build looks whether the last node has been upgraded.
-pub(super) const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a move that has not succeeded.
 pub(super) const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 impl StoredBuild<'_> {
     /// Tries to move a running build. Its job may be stopped even if that fails.
-    pub(super) async fn try_move(
-        self,
-        timeline: &Arc<Timeline>,
-        view: &str,
-        job: &Job,
-    ) -> Result<()> {
+    pub(super) async fn try_move(self, view: &str, job: &Job) -> Result<()> {
         let (Scripts { node, planner, views, .. }, name) = (&**self.scripts, &self.build.name);
         let record = node.job_records().read(name).await?;
         let definitions = planner.catalog.parse(record.definitions().catalog.clone()).await?;
@@ -37,7 +29,7 @@ impl StoredBuild<'_> {
         // A move holds the files of its inputs, to which another one may have to commit.
         let _alone = views.moving.lock().await;
         let store = self.scripts.checkpoints_of(name);
-        if (Move { node, timeline, view, job, store, definitions }).run().await? {
+        if (Move { node, timeline: self.timeline, view, job, store, definitions }).run().await? {
             tracing::info!(view, "a materialized view has moved to the timeline");
         } else {
             tracing::warn!(

@@ -201,8 +201,7 @@ impl Scripts {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<Origins> {
-        let is_ticked = self.runner.timeline().is_enabled().await?;
-        let (definitions, request) = job_of(view, record, catalog, &BTreeMap::new(), is_ticked);
+        let (definitions, request) = job_of(view, record, catalog, &BTreeMap::new());
         let has_no_files =
             |it: &Relation| matches!(it, Relation::Table(it) if it.connector != view.connector);
         let mut origins = Origins::default();
@@ -272,11 +271,11 @@ impl Scripts {
         }
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         removal.warnings = self.warnings_about_jobs(removal, catalog);
-        let timeline = self.runner.timeline().timeline().await?;
+        let timeline = self.runner.timeline().open().await?;
         let views: Vec<_> = catalog.materialized_views().collect();
         for (view, record) in views.into_iter().filter(|(view, _)| !view.is_sink()) {
             let url = url_of(&record.build_name(record.build));
-            let is_ticked = timeline.as_ref().is_some_and(|timeline| timeline.is_view(&url));
+            let is_ticked = timeline.is_view(&url);
             for name in &record.followed {
                 let Some(table) = catalog.exact_table(name) else { continue };
                 if !table.options.get("path").is_some_and(|path| removal.paths.contains(path)) {

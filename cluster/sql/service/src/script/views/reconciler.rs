@@ -18,7 +18,7 @@ use super::backlog::Backlog;
 use super::builds::{Build, Failed, Report, Role};
 use super::drafts::after_handovers;
 use super::inputs::{Inputs, followed};
-use super::moving::{MOVE_PAUSE, UPGRADE_INTERVAL};
+use super::moving::MOVE_PAUSE;
 use super::origins::not_rebuilt;
 use super::retry::{Retry, Since};
 use super::stored::StoredBuild;
@@ -40,8 +40,7 @@ const AT_ONCE: Wait = Wait::Until(Instant::MIN);
 pub(super) struct Reconciler {
     scripts: Arc<Scripts>,
     build: Arc<Build>,
-    /// `None` while a node of release 0.2 is a member.
-    timeline: Option<Arc<Timeline>>,
+    timeline: Arc<Timeline>,
     /// The job, until its end has been handled, and the timestamp at which it was started.
     job: Option<(Arc<Job>, Timestamp)>,
     /// `None` until the build's submission has been read or written under this leader.
@@ -58,11 +57,11 @@ pub(super) struct Reconciler {
 }
 
 impl Reconciler {
-    pub(super) fn new(scripts: Arc<Scripts>, build: Arc<Build>) -> Self {
+    fn new(scripts: Arc<Scripts>, build: Arc<Build>, timeline: Arc<Timeline>) -> Self {
         Self {
             scripts,
             build,
-            timeline: None,
+            timeline,
             job: None,
             inputs: None,
             configured: Vec::new(),
@@ -74,46 +73,53 @@ impl Reconciler {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    /// Opens the timeline, and then reconciles the build until it has been removed.
+    pub(super) async fn run(scripts: Arc<Scripts>, build: Arc<Build>) {
+        let timeline = loop {
+            let error = match Box::pin(scripts.runner.timeline().open()).await {
+                Ok(timeline) => break timeline,
+                Err(error) => error,
+            };
+            if !note_if_transient(&build, &error) {
+                let error = Failure::from(error).text();
+                let failed = Failed { error, at: Timestamp::default(), checkpoint: 0 };
+                build.report.send_replace(Report::Failed(failed));
+                lock(&build.notes).is_awaited = false;
+            }
+            scripts.node.clock.sleep(ERROR_PAUSE).await;
+        };
+        Self::new(scripts, build, timeline).take_steps().await;
+    }
+
+    async fn take_steps(mut self) {
         loop {
             // An idle reconciler does not hold the large future of a step.
             let outcome = Box::pin(self.step()).await;
-            let is_transient =
-                |error: &&Error| matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable);
-            let retried = outcome.as_ref().err().filter(is_transient).map(Error::to_string);
-            lock(&self.build.notes).retried_error.clone_from(&retried);
+            lock(&self.build.notes).retried_error = None;
             let pause = Wait::Until(self.scripts.node.clock.instant() + ERROR_PAUSE);
             let wait = match outcome {
                 Ok(ControlFlow::Break(())) => break,
                 Ok(ControlFlow::Continue(wait)) => wait,
-                Err(error) if retried.is_some() => {
-                    tracing::info!(job_id = self.build.name, %error, "a materialized view waits");
-                    pause
-                }
+                Err(error) if note_if_transient(&self.build, &error) => pause,
                 Err(error) => {
-                    self.fail(Failure::from(error).text(), self.now());
+                    self.fail(Failure::from(error).text(), self.timeline.now());
                     pause
                 }
             };
-            wait.run(&self.scripts.node.clock, &self.build, self.timeline.as_ref()).await;
+            wait.run(&self.scripts.node.clock, &self.build, &self.timeline).await;
         }
         lock(&self.scripts.views.builds).remove(&self.build.name);
         self.build.removed.cancel();
     }
 
     fn stored(&self) -> StoredBuild<'_> {
-        let timeline = self.timeline.as_ref();
-        StoredBuild { scripts: &self.scripts, build: &self.build, timeline }
-    }
-
-    fn now(&self) -> Timestamp {
-        self.timeline.as_ref().map(|timeline| timeline.now()).unwrap_or_default()
+        StoredBuild { scripts: &self.scripts, build: &self.build, timeline: &self.timeline }
     }
 
     /// Publishes a report, after telling the timeline whether readers should wait for the build.
     fn report(&self, report: Report) {
         let is_down = !matches!(report, Report::Active | Report::Complete);
-        self.timeline.iter().for_each(|timeline| timeline.set_down(&self.build.url, is_down));
+        self.timeline.set_down(&self.build.url, is_down);
         self.build.report.send_replace(report);
     }
 
@@ -123,26 +129,21 @@ impl Reconciler {
             tracing::warn!(job_id, error, "a materialized view has failed; retrying");
         }
         self.retry.failed(self.scripts.node.clock.instant());
-        let checkpoint = self.timeline.as_ref().and_then(|it| it.checkpoint(&self.build.url));
+        let checkpoint = self.timeline.checkpoint(&self.build.url);
         let checkpoint = checkpoint.map_or(0, |checkpoint| checkpoint.number);
         self.report(Report::Failed(Failed { error, at, checkpoint }));
         lock(&self.build.notes).is_awaited = false;
     }
 
     async fn step(&mut self) -> Result<ControlFlow<(), Wait>> {
-        self.timeline = self.scripts.runner.timeline().timeline().await?;
         let (snapshot, role) = {
             let index = self.scripts.view_index().await?;
             (Arc::clone(&index.snapshot), index.role_of(&self.build))
         };
         let now = self.scripts.node.clock.instant();
-        let role = match &self.timeline {
-            Some(timeline) => {
-                after_handovers(timeline, &self.build.url, role, &snapshot.catalog).await?
-            }
-            None => role,
-        };
-        let is_read = self.timeline.as_ref().is_some_and(|it| it.is_still_read(&self.build.url));
+        let role =
+            after_handovers(&self.timeline, &self.build.url, role, &snapshot.catalog).await?;
+        let is_read = self.timeline.is_still_read(&self.build.url);
         let wait = match role {
             Role::Newest(view, record) if self.scripts.is_abandoned(&view, &record) => {
                 self.scripts.discard_draft(&record.id).await.map(|()| Wait::Catalog)?
@@ -269,15 +270,14 @@ impl Reconciler {
         view: &TableDefinition,
         tables: &[Arc<TableDefinition>],
     ) -> Option<String> {
-        let moved = self.inputs.as_ref()?.moved(tables, self.timeline.as_deref(), view.is_sink());
+        let moved = self.inputs.as_ref()?.moved(tables, &self.timeline, view.is_sink());
         let moved = moved.map(|table| format!("'{table}' has been rebuilt"));
-        moved.or_else(|| self.timeline.as_ref()?.why_broken(&self.build.url))
+        moved.or_else(|| self.timeline.why_broken(&self.build.url))
     }
 
     /// Returns what a failed build waits for, unless it is to be started again now.
     fn pause(&self, failed: &Failed) -> Option<Wait> {
-        let has_changed =
-            self.timeline.as_ref().is_some_and(|it| it.has_changed(&self.build.url, failed.at));
+        let has_changed = self.timeline.has_changed(&self.build.url, failed.at);
         let due = self.retry.due(match (has_changed, lock(&self.build.notes).is_awaited) {
             (false, _) => Since::Nothing,
             (true, false) => Since::InputChanged,
@@ -332,7 +332,7 @@ impl Reconciler {
         Ok(Wait::Progress(changes))
     }
 
-    /// Moves a build of release 0.2 once its job runs and every node has been upgraded.
+    /// Moves a build of release 0.2 once its job runs.
     async fn move_to_timeline(
         &mut self,
         job: &Job,
@@ -340,14 +340,13 @@ impl Reconciler {
         changes: watch::Receiver<()>,
     ) -> Result<Wait> {
         let clock = Arc::clone(&self.scripts.node.clock);
-        let Some(timeline) = self.timeline.clone().filter(|_| self.next_move <= clock.instant())
-        else {
-            return Ok(Wait::Until(clock.instant() + UPGRADE_INTERVAL));
-        };
+        if clock.instant() < self.next_move {
+            return Ok(Wait::Until(self.next_move));
+        }
         if job.state() != JobState::Running {
             return Ok(Wait::Progress(changes));
         }
-        if let Err(error) = Box::pin(self.stored().try_move(&timeline, view, job)).await {
+        if let Err(error) = Box::pin(self.stored().try_move(view, job)).await {
             tracing::warn!(view, %error, "a materialized view cannot move to the timeline yet");
         }
         self.next_move = clock.instant() + MOVE_PAUSE;
@@ -424,8 +423,9 @@ impl Reconciler {
                 Some(Inputs::new(&view.record_of_job(record, &bound), &bound, is_ticked)?);
         }
         // Its source has failed if the new version of that input lacks one of the old rows.
-        let timeline = self.timeline.as_ref().filter(|_| self.job.is_some() && !view.is_sink());
-        if let Some(input) = timeline.and_then(|it| it.replaced_append_only_input(&self.build.url))
+        if self.job.is_some()
+            && !view.is_sink()
+            && let Some(input) = self.timeline.replaced_append_only_input(&self.build.url)
         {
             return Ok(Some(format!("rows of '{input}' have changed in its new version")));
         }
@@ -447,7 +447,7 @@ impl Reconciler {
         if is_new {
             self.inputs = Some(Box::pin(self.stored().submit(view, record, catalog)).await?);
         }
-        let started = self.now();
+        let started = self.timeline.now();
         self.job = Some((Box::pin(self.stored().resume()).await?, started));
         self.checked = 0;
         Ok(())
@@ -462,4 +462,14 @@ impl Reconciler {
         }
         Ok(Wait::Catalog)
     }
+}
+
+/// Returns whether a retry may cure the error. If so, the build's status shows it meanwhile.
+fn note_if_transient(build: &Build, error: &Error) -> bool {
+    let is_transient = matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable);
+    if is_transient {
+        tracing::info!(job_id = build.name, %error, "a materialized view waits");
+    }
+    lock(&build.notes).retried_error = is_transient.then(|| error.to_string());
+    is_transient
 }

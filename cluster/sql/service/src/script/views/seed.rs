@@ -90,7 +90,7 @@ impl Scripts {
         let original =
             Box::pin(self.original(timeline, catalog.original_of(draft).ok_or_else(gone)?)).await?;
         let build = Build::new(&record.build_name(record.build));
-        let stored = StoredBuild { scripts: self, build: &build, timeline: Some(timeline) };
+        let stored = StoredBuild { scripts: self, build: &build, timeline };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
         let mut best: Option<Candidate> = None;
         for choices in choices_for(original.checkpoint.as_ref(), keeps_state) {

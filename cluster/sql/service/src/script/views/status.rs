@@ -244,7 +244,7 @@ impl Scripts {
         let name = record.build_name(record.served?);
         let (build, url, now) = (self.views.build(&name), url_of(&name), self.node.clock.now_ms());
         let freshness = build.as_ref().map(|build| build.freshness()).unwrap_or_default();
-        let timeline = self.runner.timeline().timeline().await.ok().flatten();
+        let timeline = self.runner.timeline().open().await.ok();
         let timeline = timeline.filter(|timeline| timeline.is_view(&url));
         if let Some(as_of_ms) = freshness.as_of_ms {
             let Some(timeline) = timeline else { return Some(as_of_ms) };

@@ -38,14 +38,13 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct StoredBuild<'a> {
     pub(super) scripts: &'a Arc<Scripts>,
     pub(super) build: &'a Build,
-    /// `None` while a node of release 0.2 is a member.
-    pub(super) timeline: Option<&'a Arc<Timeline>>,
+    pub(super) timeline: &'a Arc<Timeline>,
 }
 
 impl<'a> StoredBuild<'a> {
     /// Returns the timeline if the build is on it.
     pub(super) fn own_timeline(self) -> Option<&'a Arc<Timeline>> {
-        self.timeline.filter(|timeline| timeline.is_view(&self.build.url))
+        self.timeline.is_view(&self.build.url).then_some(self.timeline)
     }
 
     /// Returns the last checkpoint whose rows are published, given the last that its job has reported.
@@ -76,7 +75,7 @@ impl<'a> StoredBuild<'a> {
         let origins = Box::pin(self.scripts.origins(view, record, catalog)).await;
         origins.unwrap_or_default().record_in(&mut request);
         self.store(&definitions, request).await?;
-        Inputs::new(record, &definitions, self.timeline.is_some())
+        Inputs::new(record, &definitions, true)
     }
 
     /// Returns the definitions and the request of a new build's job.
@@ -86,11 +85,9 @@ impl<'a> StoredBuild<'a> {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<(Catalog, ExecuteRequest)> {
-        let is_ticked = self.timeline.is_some();
-        let removals = Inputs::new(record, catalog, is_ticked)?
-            .removals(&self.scripts.node.connectors)
-            .await?;
-        Ok(job_of(view, record, catalog, &removals, is_ticked))
+        let removals =
+            Inputs::new(record, catalog, true)?.removals(&self.scripts.node.connectors).await?;
+        Ok(job_of(view, record, catalog, &removals))
     }
 
     /// Stores the submission of its job, unless it has one.
@@ -123,7 +120,7 @@ impl<'a> StoredBuild<'a> {
             .filter(|it| it.request.variables.contains_key(VIEW_VARIABLE));
         let Some(submission) = submission else { return Ok(false) };
         let bound = planner.catalog.parse(stored.definitions().catalog.clone()).await?;
-        let (wanted, request) = job_of(view, record, catalog, &BTreeMap::new(), true);
+        let (wanted, request) = job_of(view, record, catalog, &BTreeMap::new());
         let updated = view.updated_job(record, &bound, &wanted).map(|updated| updated.to_script());
         let is_altered = |key| request.settings.get(key) != submission.request.settings.get(key);
         if updated.is_none() && !ALTERABLE.into_iter().any(is_altered) {
@@ -207,7 +204,7 @@ impl<'a> StoredBuild<'a> {
     /// Copies the last checkpoint from the timeline to the store, from which jobs are resumed.
     async fn catch_up(self) -> Result<()> {
         let store = self.scripts.checkpoints_of(&self.build.name);
-        if let Some(checkpoint) = self.timeline.and_then(|it| it.checkpoint(&self.build.url)) {
+        if let Some(checkpoint) = self.timeline.checkpoint(&self.build.url) {
             store.catch_up(&checkpoint.manifest).await?;
         }
         // A view that keeps failing takes no checkpoint after which its garbage would be deleted.
@@ -244,9 +241,7 @@ impl<'a> StoredBuild<'a> {
     pub(super) async fn remove(self) -> Result<()> {
         let (Scripts { jobs, node, runner, .. }, name) = (&**self.scripts, &self.build.name);
         let _claim = jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?;
-        if let Some(timeline) = self.timeline {
-            timeline.remove(&self.build.url).await?;
-        }
+        self.timeline.remove(&self.build.url).await?;
         let deleted = node.files.delete_stream(self.files()).try_collect::<Vec<_>>().await;
         deleted
             .map_err(|error| Error::storage("delete the files of a materialized view", error))?;

@@ -26,19 +26,14 @@ pub(super) enum Wait {
 }
 
 impl Wait {
-    pub(super) async fn run(
-        self,
-        clock: &ClockRef,
-        build: &Build,
-        timeline: Option<&Arc<Timeline>>,
-    ) {
+    pub(super) async fn run(self, clock: &ClockRef, build: &Build, timeline: &Timeline) {
         let url = &build.url;
         let has_inputs = !matches!(self, Self::Catalog | Self::Until(_));
         let after = if let Self::Retry(_, after) = &self { *after } else { None };
         let inputs = async {
-            let Some(timeline) = timeline.filter(|_| has_inputs) else {
+            if !has_inputs {
                 return pending().await;
-            };
+            }
             tokio::select! {
                 () = timeline.broken(url) => {}
                 () = timeline.input_changed(url, after.unwrap_or_default()), if after.is_some() => {}
@@ -65,11 +60,11 @@ impl Wait {
     }
 }
 
-fn request_checkpoint(build: &Build, timeline: Option<&Arc<Timeline>>) {
+fn request_checkpoint(build: &Build, timeline: &Timeline) {
     let Some(job) = build.job() else { return };
     job.request_checkpoint();
     // A job with managed inputs needs a tick instead, and gets its first one by itself.
-    if let Some(timeline) = timeline.filter(|_| job.freshness().checkpoint > 0) {
+    if job.freshness().checkpoint > 0 {
         timeline.request_checkpoint(&build.url);
     }
 }

@@ -210,7 +210,7 @@ impl Scripts {
         if names.is_empty() || self.views.is_watching.load(Ordering::Acquire) {
             return;
         }
-        let Ok(Some(timeline)) = self.runner.timeline().timeline().await else { return };
+        let Ok(timeline) = self.runner.timeline().open().await else { return };
         let records = names.iter().filter_map(|name| catalog.exact_table(name)?.materialization());
         let mut urls = records.filter_map(|it| Some(url_of(&it.build_name(it.served?))));
         if urls.any(|url| timeline.behind_since(&url).is_some()) {
