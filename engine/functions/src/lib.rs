@@ -55,6 +55,8 @@ pub use internal::arithmetic::{
 };
 pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
+#[doc(hidden)]
+pub use internal::assign::ASSIGN_V4;
 pub use internal::cast::{BINARY_LENGTH, Conversion, is_own_cast};
 pub use internal::change_weight::CHANGE_WEIGHT;
 #[doc(hidden)]

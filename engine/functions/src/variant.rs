@@ -63,6 +63,7 @@ const FAMILIES: &[&[Variant]] = &[
     super::scalar::collection::maps::VARIANTS,
     // Dates and times
     super::scalar::datetime::variants::VARIANTS,
+    super::postgres::interval_input::VARIANTS,
     // Time zones
     super::scalar::datetime::current_time::VARIANTS,
     // Aggregates

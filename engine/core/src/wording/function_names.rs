@@ -14,6 +14,9 @@ pub const AS_WRITTEN: &str = "as_written";
 /// the SQL standard. Fractions are rounded or truncated as by CAST. A value that does not fit is an
 /// error that names the table and the column.
 pub const ASSIGN: &str = "assign";
+/// Like [`ASSIGN`], for floats that become decimals. It reads their shortest digits.
+#[doc(hidden)]
+pub const ASSIGN_V4: &str = "assign_v4";
 /// `cast_v2(value, typed NULL, is_try, wraps, digits)` is a cast that also parses exponents in
 /// decimals. The options are the fields of `Conversion`.
 pub const CAST_V2: &str = "cast_v2";

@@ -27,8 +27,9 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
 use self::function_names::{
-    AS_WRITTEN, ASSIGN, CHAINS, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
-    RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
+    AS_WRITTEN, ASSIGN, ASSIGN_V4, CHAINS, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS,
+    INTERVAL_TIMES, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name,
+    arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
 #[doc(hidden)]
@@ -157,7 +158,7 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
         return Some(format!("CAST({of} AS {})", type_sql(cast.cast_type())));
     }
     let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    if call.name() == ASSIGN {
+    if [ASSIGN, ASSIGN_V4].contains(&call.name()) {
         let of = expression_sql(call.args().first()?);
         return Some(format!("CAST({of} AS {})", type_sql(call.return_type())));
     }

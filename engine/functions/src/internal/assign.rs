@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::compute::{CastOptions, cast_with_options};
+use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array};
+use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, Float32Type, Float64Type};
 use arrow::error::ArrowError;
 use arrow::util::display::array_value_to_string;
@@ -14,24 +14,30 @@ use datafusion::logical_expr::{
     Volatility,
 };
 use rainstorm_core::Error;
-pub use rainstorm_core::wording::function_names::ASSIGN;
+pub use rainstorm_core::wording::function_names::{ASSIGN, ASSIGN_V4};
 use rainstorm_core::wording::{reason, type_sql};
 
+use super::cast::parsing::decimal;
 use super::floor_cast::floor_cast;
+use crate::nested::map_leaves;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
-    let signature = Signature::any(4, Volatility::Immutable);
-    vec![Arc::new(ScalarUDF::from(Assign { signature }))]
+    let named = |name| {
+        let signature = Signature::any(4, Volatility::Immutable);
+        Arc::new(ScalarUDF::from(Assign { name, signature }))
+    };
+    vec![named(ASSIGN), named(ASSIGN_V4)]
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Assign {
+    name: &'static str,
     signature: Signature,
 }
 
 impl ScalarUDFImpl for Assign {
     fn name(&self) -> &'static str {
-        ASSIGN
+        self.name
     }
 
     fn signature(&self) -> &Signature {
@@ -56,7 +62,9 @@ impl ScalarUDFImpl for Assign {
         };
         let values = value.to_array(args.number_rows)?;
         let to = args.return_field.data_type();
-        match assign(&values, to) {
+        let assigned =
+            if self.name == ASSIGN_V4 { assign_digits(&values, to) } else { assign(&values, to) };
+        match assigned {
             Ok(assigned) => Ok(ColumnarValue::Array(assigned)),
             Err(reason) => {
                 let (table, column) = (text(table)?, text(column)?);
@@ -76,13 +84,37 @@ fn text(argument: &ColumnarValue) -> Result<String> {
     }
 }
 
+fn told(error: ArrowError) -> String {
+    reason(&DataFusionError::from(error))
+}
+
+/// Like [`assign`], but a float becomes the decimal of its shortest digits. Arrow multiplies it by a
+/// power of ten, which makes 1.005 less than a half above 1.00.
+fn assign_digits(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
+    let of_leaves = |values: &ArrayRef, to: &DataType| match to {
+        DataType::Decimal128(precision, scale) if values.data_type().is_floating() => {
+            let texts = cast(values, &DataType::Utf8View)?;
+            let texts = texts.as_string_view().iter();
+            let numbers: Decimal128Array =
+                texts.map(|text| decimal(text?, *precision, *scale)).collect();
+            complete(values, Arc::new(numbers.with_data_type(to.clone())))
+                .map_err(ArrowError::CastError)
+        }
+        _ => floor_cast(values, to),
+    };
+    map_leaves(values, to, &of_leaves).map_err(told)
+}
+
 /// Casts values, or reports the one that does not fit.
 fn assign(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
-    let told = |error: ArrowError| reason(&DataFusionError::from(error));
     if !to.is_numeric() {
         return floor_cast(values, to).map_err(told);
     }
-    let cast = cast_with_options(values, to, &CastOptions::default()).map_err(told)?;
+    complete(values, cast_with_options(values, to, &CastOptions::default()).map_err(told)?)
+}
+
+/// Returns the numbers that values were cast to, or reports the first value that was lost.
+fn complete(values: &ArrayRef, cast: ArrayRef) -> std::result::Result<ArrayRef, String> {
     let lost = if cast.null_count() > values.logical_null_count() {
         (0..values.len()).find(|row| cast.is_null(*row) && values.is_valid(*row))
     } else {
@@ -92,7 +124,7 @@ fn assign(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, Str
     let value = array_value_to_string(values, row).unwrap_or_default();
     let value =
         if value == "inf" || value == "-inf" { value.replace("inf", "Infinity") } else { value };
-    Err(format!("{value} does not fit {}", type_sql(to)))
+    Err(format!("{value} does not fit {}", type_sql(cast.data_type())))
 }
 
 /// Finds a DOUBLE that is too large for a FLOAT.
@@ -104,7 +136,7 @@ fn became_infinite(values: &ArrayRef, cast: &ArrayRef) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Decimal128Array, Float64Array, Int64Array};
+    use arrow::array::{Float64Array, Int64Array};
     use arrow::datatypes::Int32Type;
 
     use super::*;

@@ -33,7 +33,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         strict("postgres_interval", &[Text], |row| {
             let text = row.text(0);
-            parse_interval(text).map(Some).ok_or_else(|| invalid_input("interval", text))
+            read_leniently(text).map(Some).ok_or_else(|| invalid_input("interval", text))
         }),
         strict("postgres_make_interval", &[Int, Int, Float], |row| {
             let micros = (row.float(2) * SECOND as f64).round() as i64;
@@ -76,9 +76,8 @@ fn spread([months, days, micros]: [f64; 3]) -> Option<[i64; 3]> {
     micros.is_finite().then_some([months as i64, days as i64, micros as i64])
 }
 
-/// Reads an interval such as `1 day 02:03:04`, `1h 30min ago` or `P1DT2H`.
-#[must_use]
-pub fn parse_interval(text: &str) -> Option<IntervalMonthDayNano> {
+/// Reads an interval as versions 1 to 3 of SQL semantics do, which take any minus for a sign.
+pub(super) fn read_leniently(text: &str) -> Option<IntervalMonthDayNano> {
     let text = text.trim().trim_start_matches('@').to_ascii_lowercase();
     let text = match text.strip_prefix('p') {
         Some(iso) => {
@@ -109,7 +108,7 @@ pub fn parse_interval(text: &str) -> Option<IntervalMonthDayNano> {
     interval(total?).ok()
 }
 
-fn take<'a>(rest: &mut &'a str, is_wanted: impl Fn(char) -> bool) -> &'a str {
+pub(super) fn take<'a>(rest: &mut &'a str, is_wanted: impl Fn(char) -> bool) -> &'a str {
     let taken;
     (taken, *rest) = rest.split_at(rest.find(|it| !is_wanted(it)).unwrap_or(rest.len()));
     taken

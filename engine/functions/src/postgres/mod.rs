@@ -6,11 +6,13 @@
 mod arrays;
 mod date_input;
 mod dates;
+pub(crate) mod interval_input;
 mod intervals;
 mod json;
 mod number_pattern;
 mod numbers;
 mod output;
+mod powers;
 mod regexp;
 mod row;
 mod strings;
@@ -19,7 +21,8 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::ScalarUDF;
 
-pub use self::intervals::parse_interval;
+pub use self::interval_input::{parse_interval, parse_interval_in, parse_interval_of_field};
+pub use self::json::{JSONB_KEY, JSONB_TRIMMED};
 
 /// The beginning of the names of these functions.
 pub(crate) const PREFIX: &str = "postgres_";
@@ -29,11 +32,13 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
         arrays::functions(),
         date_input::functions(),
         dates::functions(),
+        interval_input::functions(),
         intervals::functions(),
         json::functions(),
         number_pattern::functions(),
         numbers::functions(),
         output::functions(),
+        powers::functions(),
         regexp::functions(),
         strings::functions(),
     ]

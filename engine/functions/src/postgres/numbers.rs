@@ -1,23 +1,28 @@
 //! Arithmetic and rounding that differ from the default dialect's.
 
+use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{ArrayRef, AsArray, Float64Array};
+use arrow::compute::cast;
 use arrow::datatypes::{
     DataType, Decimal128Type, DecimalType as _, Float32Type, Float64Type, i256,
 };
+use arrow::error::ArrowError;
 use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::row::Takes::{Any, Float, Int, Text};
 use super::row::{Numeric, Row, invalid_input, out_of_range, strict};
 use crate::internal::cast::parsing::decimal;
+use crate::nested::map_leaves;
 use crate::udf::SimpleUdf;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let takes_one = |found: &[DataType]| (found.len() == 1).then(|| found.to_vec());
     vec![
         SimpleUdf::coercing("postgres_rounded", takes_one, |found| found[0].clone(), rounded).udf(),
+        SimpleUdf::coercing("postgres_float_digits", takes_one, widened, float_digits).udf(),
         strict("postgres_integer", &[Text], |row| {
             let text = row.text(0);
             text.trim().parse::<i64>().map(Some).map_err(|_| invalid_input("integer", text))
@@ -81,6 +86,33 @@ fn rounded(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         }
         _ => values,
     })
+}
+
+/// Returns DOUBLE, or an array of it for an array.
+fn widened(found: &[DataType]) -> DataType {
+    match &found[0] {
+        DataType::List(_) => DataType::new_list(DataType::Float64, true),
+        _ => DataType::Float64,
+    }
+}
+
+/// Rounds floats to the 15 significant digits, or 6 of a `real`, that become a `numeric`. These are
+/// the shortest digits of the result, which casts and assignments read.
+fn float_digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let of_leaves = |values: &ArrayRef, to: &DataType| -> Result<ArrayRef, ArrowError> {
+        let digits =
+            if *values.data_type() == DataType::Float32 { f32::DIGITS } else { f64::DIGITS };
+        let (mut text, places) = (String::new(), digits as usize - 1);
+        let doubles = cast(values, to)?;
+        let rounded = doubles.as_primitive::<Float64Type>().iter().map(|number| {
+            text.clear();
+            write!(text, "{:.places$e}", number?).ok()?;
+            text.parse::<f64>().ok()
+        });
+        Ok(Arc::new(rounded.collect::<Float64Array>()))
+    };
+    let values = args.args[0].to_array(args.number_rows)?;
+    Ok(map_leaves(&values, args.return_field.data_type(), &of_leaves)?)
 }
 
 /// Divides two decimals exactly, and rounds the quotient to the places of a bare `numeric`.

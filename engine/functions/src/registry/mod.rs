@@ -95,6 +95,7 @@ fn insert<T>(
 const INTERNAL: &[&str] = &[
     AS_WRITTEN,
     ASSIGN,
+    super::ASSIGN_V4,
     BINARY_LENGTH,
     CAST_V2,
     FLINK_CAST,

@@ -1,7 +1,9 @@
 //! `json` and `jsonb`. Both are stored as text, and `jsonb` in a canonical form.
 //!
-//! Reading takes slices of the text, so it serves both types. Changing and comparing build a tree.
+//! Reading takes slices of the text, so it serves both types. Changing builds a tree, and comparing
+//! builds a key.
 
+mod order;
 mod tree;
 
 use std::sync::Arc;
@@ -10,13 +12,14 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::ScalarUDF;
 use rainstorm_core::json::scan::{Kind, elements, members};
 
+pub use self::order::{JSONB_KEY, JSONB_TRIMMED};
 use self::tree::{Tree, key, plain, position, valid};
 use super::output::json_string;
 use super::row::Takes::{Bool, Int, Text, Texts};
 use super::row::{Row, strict};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    [reading(), changing(), building()].concat()
+    [reading(), changing(), building(), order::functions()].concat()
 }
 
 fn reading() -> Vec<Arc<ScalarUDF>> {

@@ -150,6 +150,18 @@ impl Tree {
         }
     }
 
+    /// Removes the zeros at the end of its numbers.
+    pub(super) fn trim_numbers(&mut self) {
+        match self {
+            Self::Object(members) => members.values_mut().for_each(Self::trim_numbers),
+            Self::Array(values) => values.iter_mut().for_each(Self::trim_numbers),
+            Self::Scalar(text) if Kind::of(text) == Kind::Number => {
+                text.truncate(without_trailing_zeros(text).len());
+            }
+            Self::Scalar(_) => {}
+        }
+    }
+
     /// Merges two objects, or else concatenates two values as arrays.
     pub(super) fn concatenated(self, other: Self) -> Self {
         let elements = |tree| if let Self::Array(values) = tree { values } else { vec![tree] };

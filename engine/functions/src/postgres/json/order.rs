@@ -1,0 +1,179 @@
+//! The order and the equality of `jsonb`, as bytes that compare like its values.
+//!
+//! Objects are greater than arrays, booleans, numbers, strings and null, in that order. Containers
+//! compare by their size first, and numbers by their value, so that 1.0 equals 1.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, BinaryBuilder, StringViewArray};
+use arrow::compute::cast;
+use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
+use datafusion::common::Result;
+use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::json::scan::{Kind, elements, members, validated};
+use rainstorm_core::json::string::unquoted;
+use rainstorm_core::postgres::number::{plain_decimal, without_trailing_zeros};
+
+use super::tree::{Tree, key as member_key};
+use crate::nested::map_leaves;
+use crate::postgres::row::Takes::{Bool, Bytes, Text, Texts};
+use crate::postgres::row::strict;
+use crate::udf::SimpleUdf;
+
+/// `postgres_jsonb_key(value)` returns the key of a `jsonb`, or the keys of an array of them.
+pub const JSONB_KEY: &str = "postgres_jsonb_key";
+/// `postgres_jsonb_trimmed(value)` returns the one text of all values that equal it.
+pub const JSONB_TRIMMED: &str = "postgres_jsonb_trimmed";
+
+/// The first byte of a value's key.
+#[derive(Clone, Copy)]
+enum Tag {
+    /// PostgreSQL sorts an empty array before all scalars, unless it is inside another value.
+    EmptyDocument,
+    Null,
+    String,
+    Negative,
+    Zero,
+    Positive,
+    False,
+    True,
+    Array,
+    Object,
+    /// A file or another system may hold any text in a `jsonb` column.
+    Invalid,
+}
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let takes_one = |found: &[DataType]| (found.len() == 1).then(|| found.to_vec());
+    vec![
+        SimpleUdf::coercing(JSONB_KEY, takes_one, |found| key_type(&found[0]), keys).udf(),
+        strict(JSONB_TRIMMED, &[Text], |row| {
+            let Ok(mut tree) = Tree::parse(row.text(0)) else {
+                return Ok(Some(row.text(0).to_owned()));
+            };
+            tree.trim_numbers();
+            Ok(Some(tree.text()))
+        }),
+        // MIN, MAX, GREATEST and LEAST pick among keys that are followed by their texts.
+        strict("postgres_jsonb_with_key", &[Text], |row| {
+            let text = row.text(0).as_bytes();
+            Ok(Some([&key(row.text(0)), text, &(text.len() as u32).to_be_bytes()].concat()))
+        }),
+        strict("postgres_jsonb_without_key", &[Bytes], |row| {
+            let text = row.bytes(0).split_last_chunk().and_then(|(rest, length)| {
+                rest.get(rest.len().checked_sub(u32::from_be_bytes(*length) as usize)?..)
+            });
+            Ok(text.map(|text| String::from_utf8_lossy(text).into_owned()))
+        }),
+        // Takes an array, whether it descends, and whether NULL is first.
+        strict("postgres_jsonb_distinct", &[Texts, Bool, Bool], |row| {
+            let keyed = row.texts(0).into_iter().map(|text| (text.map(key), text));
+            let mut keyed: Vec<_> = keyed.collect();
+            keyed.sort();
+            keyed.dedup_by(|later, earlier| later.0 == earlier.0);
+            if row.bool(1) {
+                keyed.reverse();
+            }
+            keyed.sort_by_key(|(key, _)| key.is_none() != row.bool(2));
+            Ok(Some(keyed.into_iter().map(|(_, text)| text.map(str::to_owned)).collect::<Vec<_>>()))
+        }),
+    ]
+}
+
+fn key_type(values: &DataType) -> DataType {
+    match values {
+        DataType::List(element) => DataType::new_list(key_type(element.data_type()), true),
+        _ => DataType::Binary,
+    }
+}
+
+fn keys(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let of_texts = |texts: &StringViewArray| {
+        let (mut keys, mut key) = (BinaryBuilder::new(), Vec::new());
+        for text in texts {
+            key.clear();
+            keys.append_option(text.map(|text| write_document(text, &mut key)).map(|()| &key));
+        }
+        keys.finish()
+    };
+    let of_leaves = |values: &ArrayRef, _: &DataType| -> Result<ArrayRef, ArrowError> {
+        Ok(Arc::new(of_texts(cast(values, &DataType::Utf8View)?.as_string_view())))
+    };
+    let values = args.args[0].to_array(args.number_rows)?;
+    Ok(map_leaves(&values, args.return_field.data_type(), &of_leaves)?)
+}
+
+fn key(document: &str) -> Vec<u8> {
+    let mut key = Vec::new();
+    write_document(document, &mut key);
+    key
+}
+
+fn write_document(document: &str, key: &mut Vec<u8>) {
+    match validated(document) {
+        Some(value) if Kind::of(value) == Kind::Array && elements(value).next().is_none() => {
+            key.push(Tag::EmptyDocument as u8);
+        }
+        Some(value) => write_value(value, key),
+        None => write_text(Tag::Invalid, document, key),
+    }
+}
+
+/// Appends the key of a value. No key is the beginning of another.
+fn write_value(value: &str, key: &mut Vec<u8>) {
+    let mut buffer = String::new();
+    match Kind::of(value) {
+        Kind::Null => key.push(Tag::Null as u8),
+        Kind::Boolean => key.push(if value == "true" { Tag::True } else { Tag::False } as u8),
+        Kind::String => write_text(Tag::String, unquoted(value, &mut buffer), key),
+        Kind::Number => match plain_decimal(value) {
+            Some(number) => write_number(without_trailing_zeros(&number), key),
+            None => write_text(Tag::Invalid, value, key),
+        },
+        Kind::Array => {
+            write_size(Tag::Array, elements(value).count(), key);
+            elements(value).for_each(|element| write_value(element, key));
+        }
+        Kind::Object => {
+            let named = |(name, member)| (member_key(unquoted(name, &mut buffer)), member);
+            let mut ordered = BTreeMap::new();
+            ordered.extend(members(value).map(named));
+            write_size(Tag::Object, ordered.len(), key);
+            for ((_, name), member) in ordered {
+                write_text(Tag::String, &name, key);
+                write_value(member, key);
+            }
+        }
+    }
+}
+
+fn write_size(tag: Tag, size: usize, key: &mut Vec<u8>) {
+    key.push(tag as u8);
+    key.extend((size as u32).to_be_bytes());
+}
+
+/// Writes a text that ends with a zero. UTF-8 has no byte 255, so each byte can be raised by one.
+fn write_text(tag: Tag, text: &str, key: &mut Vec<u8>) {
+    key.push(tag as u8);
+    key.extend(text.bytes().map(|byte| byte + 1));
+    key.push(0);
+}
+
+/// Writes the number of digits before the point, and then all digits. Both are inverted if the
+/// number is negative.
+fn write_number(number: &str, key: &mut Vec<u8>) {
+    if number == "0" {
+        return key.push(Tag::Zero as u8);
+    }
+    let (tag, digits) =
+        number.strip_prefix('-').map_or((Tag::Positive, number), |digits| (Tag::Negative, digits));
+    let start = key.len() + 1;
+    write_size(tag, digits.find('.').unwrap_or(digits.len()), key);
+    key.extend(digits.bytes());
+    key.push(0);
+    if matches!(tag, Tag::Negative) {
+        key[start..].iter_mut().for_each(|byte| *byte = !*byte);
+    }
+}
