@@ -39,7 +39,8 @@ use crate::coerce::{
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
 use crate::normalize::{
-    as_of, chains, composite_calls, grouping_sets, in_lists, nondeterministic, repeated_ctes,
+    as_of, chains, composite_calls, grouping_sets, in_lists, jsonb_groups, nondeterministic,
+    repeated_ctes,
 };
 use crate::options::options;
 use crate::session::QueryContext;
@@ -88,6 +89,7 @@ pub(crate) fn prepare(
             },
             &|plan| range_frames::coerce_range_frames(plan, &equality),
             &grouping_sets::project_grouping_expressions,
+            &|plan| jsonb_groups::group_jsonb_by_value(plan, engine, functions),
         ],
         &[
             &|expr, schema| Ok(chains::merge_added_intervals(expr, schema)),

@@ -8,7 +8,9 @@ use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Cast, Expr, ExprSchemable, Operator, ScalarUDF, binary_expr, when};
+use datafusion::logical_expr::{
+    Cast, Expr, ExprSchemable, Operator, ScalarUDF, binary_expr, lit, when,
+};
 use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_functions::{
     CorrectedCall, EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits,
@@ -33,13 +35,19 @@ const OWN_FIELDS: &[&str] =
 #[derive(Debug)]
 pub(super) struct DatePlanner {
     is_flink: bool,
+    /// Whether a period of OVERLAPS includes its end.
+    includes_end: bool,
     extract: Arc<ScalarUDF>,
 }
 
 impl DatePlanner {
     /// Creates the planner, if the registry has the function that it needs.
     pub(super) fn new(functions: &Registry, semantics: Semantics) -> Option<Self> {
-        Some(Self { is_flink: semantics.is_flink(), extract: functions.udf(FLINK_EXTRACT).ok()? })
+        Some(Self {
+            is_flink: semantics.is_flink(),
+            includes_end: semantics.is_flink() || semantics.version < SemanticsVersion::V4,
+            extract: functions.udf(FLINK_EXTRACT).ok()?,
+        })
     }
 
     fn sum(&self, mut sum: RawBinaryExpr, schema: &DFSchema) -> PlannerResult<RawBinaryExpr> {
@@ -69,6 +77,32 @@ impl DatePlanner {
         };
         PlannerResult::Planned(binary_expr(time, op, as_interval(by.clone(), schema)))
     }
+
+    /// Returns the bounds of an operand of OVERLAPS.
+    fn bounds(&self, row: Expr, schema: &DFSchema) -> Result<Bounds> {
+        let bounds = match row.unalias() {
+            Expr::ScalarFunction(call) if call.name() == "struct" => call.args,
+            _ => Vec::new(),
+        };
+        let is_time = |bound: &Expr| {
+            let data_type = bound.get_type(schema);
+            data_type.is_ok_and(|of| (of.is_temporal() || of.is_null()) && !is_length(&of))
+        };
+        match <[Expr; 2]>::try_from(bounds) {
+            Ok([start, end]) if is_time(&start) && is_time(&end) => Ok((start, end)),
+            Ok([mut start, length]) if is_time(&start) && is_length(&length.get_type(schema)?) => {
+                // The sum of a DATE and an interval would lose the hours.
+                if !self.includes_end && start.get_type(schema)? == DataType::Date32 {
+                    start = cast(start, DataType::Timestamp(TimeUnit::Microsecond, None));
+                }
+                Ok((start.clone(), start + as_interval(length, schema)))
+            }
+            _ => {
+                let message = "OVERLAPS takes two periods, each (time, time) or (time, interval)";
+                Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)))
+            }
+        }
+    }
 }
 
 impl ExprPlanner for DatePlanner {
@@ -88,36 +122,46 @@ impl ExprPlanner for DatePlanner {
         match expr.op {
             BinaryOperator::Plus | BinaryOperator::Minus => Ok(self.sum(expr, schema)),
             BinaryOperator::Overlaps => {
-                let (left, right) = (period(expr.left, schema)?, period(expr.right, schema)?);
-                Ok(PlannerResult::Planned(left.1.gt_eq(right.0).and(right.1.gt_eq(left.0))))
+                let left = self.bounds(expr.left, schema)?;
+                let right = self.bounds(expr.right, schema)?;
+                let overlap = if self.includes_end { closed_overlap } else { half_open_overlap };
+                overlap(left, right).map(PlannerResult::Planned)
             }
             _ => Ok(PlannerResult::Original(expr)),
         }
     }
 }
 
-/// Returns the earlier and the later bound of an operand of OVERLAPS.
-fn period(row: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
-    let bounds = match row.unalias() {
-        Expr::ScalarFunction(call) if call.name() == "struct" => call.args,
-        _ => Vec::new(),
+/// The two bounds of a period, in either order.
+type Bounds = (Expr, Expr);
+
+/// Tests whether two periods that include their ends share a time, as Flink does.
+fn closed_overlap(left: Bounds, right: Bounds) -> Result<Expr> {
+    let ordered = |(start, end): Bounds| -> Result<Bounds> {
+        let is_ordered = start.clone().lt_eq(end.clone());
+        let earlier = when(is_ordered.clone(), start.clone()).otherwise(end.clone())?;
+        Ok((earlier, when(is_ordered, end).otherwise(start)?))
     };
-    let is_time = |bound: &Expr| {
-        bound.get_type(schema).is_ok_and(|of| (of.is_temporal() || of.is_null()) && !is_length(&of))
+    let (left, right) = (ordered(left)?, ordered(right)?);
+    Ok(left.1.gt_eq(right.0).and(right.1.gt_eq(left.0)))
+}
+
+/// Tests it as the SQL standard does. A period excludes its end, unless it is a single instant. A
+/// bound that is NULL counts as the end, and makes the result NULL only if it could change it.
+fn half_open_overlap(left: Bounds, right: Bounds) -> Result<Expr> {
+    let ordered = |(start, end): Bounds| -> Result<Bounds> {
+        let is_swapped = start.clone().is_null().or(start.clone().gt(end.clone()));
+        let earlier = when(is_swapped.clone(), end.clone()).otherwise(start.clone())?;
+        Ok((earlier, when(is_swapped, start).otherwise(end)?))
     };
-    let (start, end) = match <[Expr; 2]>::try_from(bounds) {
-        Ok([start, end]) if is_time(&start) && is_time(&end) => (start, end),
-        Ok([start, length]) if is_time(&start) && is_length(&length.get_type(schema)?) => {
-            (start.clone(), start + as_interval(length, schema))
-        }
-        _ => {
-            let message = "OVERLAPS takes two periods, each (time, time) or (time, interval)";
-            return Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)));
-        }
+    let (left, right) = (ordered(left)?, ordered(right)?);
+    let begins_within = |later: &Bounds, earlier: &Bounds| {
+        later.0.clone().lt(earlier.1.clone()).or(later.1.clone().lt(earlier.1.clone()))
     };
-    let is_ordered = start.clone().lt_eq(end.clone());
-    let earlier = when(is_ordered.clone(), start.clone()).otherwise(end.clone())?;
-    Ok((earlier, when(is_ordered, end).otherwise(start)?))
+    when(left.0.clone().gt(right.0.clone()), begins_within(&left, &right))
+        .when(left.0.clone().lt(right.0.clone()), begins_within(&right, &left))
+        .when(left.1.is_not_null().and(right.1.is_not_null()), lit(true))
+        .end()
 }
 
 fn is_length(data_type: &DataType) -> bool {

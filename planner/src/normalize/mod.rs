@@ -8,5 +8,6 @@ pub(crate) mod composite_calls;
 pub(crate) mod equality;
 pub(crate) mod grouping_sets;
 pub(crate) mod in_lists;
+pub(crate) mod jsonb_groups;
 pub(crate) mod nondeterministic;
 pub(crate) mod repeated_ctes;

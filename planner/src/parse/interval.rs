@@ -35,7 +35,10 @@ pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
         return parser.expected("an interval", value);
     };
     if !parser.next_token_is_temporal_unit() {
-        let has_unit = text.contains(|it: char| it.is_alphabetic() || it == ':') || text == "0";
+        let has_months = text.trim().get(1..).is_some_and(|rest| rest.contains('-'));
+        let has_unit = text.contains(|letter: char| letter.is_alphabetic() || letter == ':')
+            || has_months
+            || text == "0";
         return if has_unit {
             Ok(tree::interval(text, value.span, None))
         } else {

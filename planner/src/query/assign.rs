@@ -9,9 +9,11 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, ident, lit};
+use datafusion::logical_expr::{
+    Expr, LogicalPlan, LogicalPlanBuilder, Volatility, cast, ident, lit,
+};
 use rainstorm_core::time::Zone;
-use rainstorm_functions::{ASSIGN, renamed};
+use rainstorm_functions::{ASSIGN, ASSIGN_V4, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -20,6 +22,7 @@ use crate::analyzer::analyze_expression;
 use crate::bind::bind_constant;
 use crate::catalog::{Column, TableDefinition};
 use crate::check::types::{is_ambiguous_cast, same_shape};
+use crate::coerce::conversions::with_float_digits;
 use crate::coerce::row_casts::{cast_by_position, rename_fields};
 use crate::coerce::time_zones::{cast_in_zone, converts_instants};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
@@ -272,11 +275,17 @@ fn assigned(
         let value = cast_by_position(value, from, to, context.functions)?;
         return with_declared_digits(value, &column.declared, context.functions);
     }
-    let value = rename_fields(value, from, to, context.functions)?;
+    let mut value = rename_fields(value, from, to, context.functions)?;
+    let reads_digits = with_float_digits(from, to, context.semantics().version).is_some();
+    if reads_digits && context.semantics().is_flink() && *from == DataType::Float32 {
+        // Flink's CAST reads the digits of a DOUBLE.
+        value = cast(value, DataType::Float64);
+    }
+    let function = if reads_digits { ASSIGN_V4 } else { ASSIGN };
     let wanted = Expr::Literal(ScalarValue::try_from(to)?, None);
     let names = [&table.name, &column.name].map(|name| lit(name.as_str()));
     let [table, column] = names;
-    Ok(context.functions.udf(ASSIGN)?.call(vec![value, wanted, table, column]))
+    Ok(context.functions.udf(function)?.call(vec![value, wanted, table, column]))
 }
 
 fn constant(context: QueryContext<'_>, value: &SqlExpr) -> Result<(Expr, DataType), SqlErrors> {

@@ -180,6 +180,7 @@ pub(crate) fn resolve_returned(
     if context.is_postgres() && returned.is_integer() && kind.is_number() {
         resolver.convert(&mut node, &kind, &kind::Kind::of_arrow(returned));
     }
+    resolver.round_floats(&mut node, &kind, &kind::Kind::of_arrow(returned));
     resolver.names(&mut node, &scope);
     resolver.finish(node)
 }
@@ -347,6 +348,7 @@ impl<'a> Resolver<'a> {
                 let mut columns = self.set_expr(left, None, outer);
                 let others = self.set_expr(right, None, outer);
                 self.unify_sides([left, right], &mut columns, &others);
+                self.combine_by_value(body, &columns);
                 self.order_by(order_by, columns)
             }
             SetExpr::Values(values) => {
@@ -394,7 +396,9 @@ impl<'a> Resolver<'a> {
     fn order_by(&mut self, order_by: Option<&mut OrderBy>, columns: Columns) -> Columns {
         let Some(order_by) = order_by else { return columns };
         let mut scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
-        self.expressions(order_by, &scope);
+        let columns = &scope.relations[0].columns;
+        let are_jsonb = self.sort_keys(order_by, columns, &scope);
+        Self::order_by_keys(order_by, &are_jsonb, columns);
         scope.relations.remove(0).columns
     }
 

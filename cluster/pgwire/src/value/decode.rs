@@ -1,7 +1,7 @@
 //! Reads the values of parameters from text or binary.
 
 use bytes::Buf as _;
-use rainstorm_planner::prepared::{Value, ValueType};
+use rainstorm_planner::prepared::{Value, ValueType, parse_interval};
 
 use rainstorm_engine::postgres::array;
 use rainstorm_engine::postgres::uuid::canonical_uuid;
@@ -58,20 +58,15 @@ pub(super) fn without_offset(text: &str) -> &str {
     text[..offset.map_or(text.len(), |offset| after_date + offset)].trim_end()
 }
 
-/// Spells out the time in an interval such as `1 day 02:03:04`.
+/// Spells out an interval with a time, such as `1 day 02:03:04`.
 fn interval_in_words(text: &str) -> String {
-    let words = text.split_whitespace().map(|word| {
-        let word = word.strip_prefix('+').unwrap_or(word);
-        let sign = if word.starts_with('-') { "-" } else { "" };
-        match word.split(':').collect::<Vec<_>>()[..] {
-            [hours, minutes, seconds] => {
-                format!("{hours} hours {sign}{minutes} minutes {sign}{seconds} seconds")
-            }
-            [hours, minutes] => format!("{hours} hours {sign}{minutes} minutes"),
-            _ => word.to_owned(),
+    match parse_interval(text).filter(|_| text.contains(':')) {
+        Some(parts) => {
+            let micros = parts.nanoseconds / 1000;
+            format!("{} months {} days {micros} microseconds", parts.months, parts.days)
         }
-    });
-    words.collect::<Vec<_>>().join(" ")
+        None => text.to_owned(),
+    }
 }
 
 fn from_binary(of: Scalar, bytes: &[u8]) -> Option<String> {

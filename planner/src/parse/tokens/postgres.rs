@@ -1,6 +1,8 @@
 //! Gives the tokens of a statement the meaning that they have in PostgreSQL.
 
+use sqlparser::dialect::GenericDialect;
 use sqlparser::keywords::Keyword;
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::{is_word, word};
@@ -85,6 +87,14 @@ pub(in crate::parse) fn in_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWith
                     _ => {}
                 }
             }
+            // An interval that is only a number counts seconds.
+            Token::SingleQuotedString(text)
+                if changed.last().is_some_and(|last| is_word(last, "INTERVAL"))
+                    && text.trim().parse::<f64>().is_ok_and(|seconds| seconds != 0.0)
+                    && !tokens.peek().is_some_and(is_unit) =>
+            {
+                text.push_str(" seconds");
+            }
             operator if has_other_precedence(operator) => {
                 *operator = Token::CustomBinaryOperator(operator.to_string());
             }
@@ -93,6 +103,13 @@ pub(in crate::parse) fn in_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWith
         changed.push(token);
     }
     changed
+}
+
+/// Returns whether a token may be the unit of an interval.
+fn is_unit(token: &TokenWithSpan) -> bool {
+    Parser::new(&GenericDialect)
+        .with_tokens(vec![token.token.clone()])
+        .next_token_is_temporal_unit()
 }
 
 /// Returns whether an operator must be marked to get PostgreSQL's precedence.

@@ -44,15 +44,17 @@ impl Resolver<'_> {
                 values(function).zip(&kinds).zip(&definition.args)
             {
                 self.give_type(argument, kind, &Kind::of_arrow(wanted));
+                self.round_floats(argument, kind, &Kind::of_arrow(wanted));
             }
             return Kind::of_arrow(&definition.return_type);
         }
-        if let Some(kind) = self.special_call(expr, &name, &kinds) {
+        let special = self.special_call(expr, &name, &kinds);
+        if let Some(kind) = special.or_else(|| self.jsonb_call(expr, &name, &kinds)) {
             return kind;
         }
         let Expr::Function(function) = expr else { return Kind::Other };
         let is_new = is_known(&name) && !is_built_in(self.context.functions, &name);
-        let Some(found) = Match::best(&name, &kinds) else {
+        let Some(found) = Match::best(&name, &kinds, self.version()) else {
             if is_new {
                 self.no_signature(&name, &kinds, span);
                 *expr = Expr::value(Value::Null);
@@ -108,7 +110,7 @@ impl Resolver<'_> {
         let mut orders = Vec::new();
         if let FunctionArguments::List(list) = &mut function.args {
             for clause in &mut list.clauses {
-                each_operand(clause, 0, |expr| drop(self.typed(expr, scope)));
+                each_operand(clause, 0, |key| self.sort_key(key, scope));
                 if let FunctionArgumentClause::OrderBy(order) = clause {
                     orders.push(order);
                 }
@@ -116,8 +118,8 @@ impl Resolver<'_> {
         }
         each_operand(&mut function.filter, 0, |expr| drop(self.typed(expr, scope)));
         if let Some(WindowType::WindowSpec(window)) = &mut function.over {
-            each_operand(&mut window.partition_by, 0, |expr| drop(self.typed(expr, scope)));
-            each_operand(&mut window.order_by, 0, |expr| drop(self.typed(expr, scope)));
+            each_operand(&mut window.partition_by, 0, |key| self.sort_key(key, scope));
+            each_operand(&mut window.order_by, 0, |key| self.sort_key(key, scope));
             orders.push(&mut window.order_by);
         }
         if self.is_postgres() {
@@ -195,7 +197,7 @@ impl Resolver<'_> {
         kinds: &[Kind],
         span: Span,
     ) -> Option<(Expr, Kind)> {
-        let Some(found) = Match::best(name, kinds) else {
+        let Some(found) = Match::best(name, kinds, self.version()) else {
             self.no_signature(name, kinds, span);
             return None;
         };

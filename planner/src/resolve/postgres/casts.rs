@@ -5,8 +5,9 @@ use rainstorm_core::postgres::array;
 use rainstorm_core::postgres::label::Label;
 use rainstorm_core::postgres::number::plain_decimal;
 use rainstorm_core::postgres::uuid::canonical_uuid;
-use rainstorm_functions::postgres::parse_interval;
-use sqlparser::ast::{Array, Expr, Spanned as _, Value};
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::postgres::parse_interval_in;
+use sqlparser::ast::{Array, ArrayElemTypeDef, DataType as SqlType, Expr, Spanned as _, Value};
 
 use super::template::{literal, number, string, taken, text};
 use crate::error::{SqlError, SqlErrorCode};
@@ -67,7 +68,8 @@ impl Resolver<'_> {
             }
             Kind::Uuid => text(&canonical_uuid(value).ok_or(())?),
             Kind::Interval => {
-                of_parts(parse_interval(value).ok_or(())?, sqlparser::tokenizer::Span::empty())
+                let parts = parse_interval_in(value, self.version()).ok_or(())?;
+                of_parts(parts, sqlparser::tokenizer::Span::empty())
             }
             _ if is_time && trimmed.eq_ignore_ascii_case("now") => typed(self.filled("now()", &[])),
             _ if is_time && let Some(day) = day => {
@@ -107,6 +109,9 @@ impl Resolver<'_> {
                     &[value],
                 );
                 return self.converted(number, &Kind::Numeric, to);
+            }
+            (Array(own), Array(element)) if own.is_float() && element.is_decimal() => {
+                return Ok(cast_to(self.filled("postgres_float_digits($0)", &[value]), to));
             }
             (Array(from), Array(element)) => {
                 let is_plain = from.is_like(element)
@@ -160,6 +165,20 @@ impl Resolver<'_> {
     /// Casts a value to a type in SQL, and returns the kind of the result.
     pub(super) fn cast(&mut self, expr: &mut Expr, from: &Kind, sql: &str) -> Kind {
         let to = Kind::named(sql);
+        // Each element of a literal gets the length or the precision of the type.
+        if self.is_postgres()
+            && self.version() >= SemanticsVersion::V4
+            && element_sql(sql).is_some_and(|element| declared_type(element).contains('('))
+            && let Some(elements) = string(expr).and_then(array::parse)
+            && !elements.is_empty()
+        {
+            let element = |value: Option<String>| {
+                Expr::value(value.map_or(Value::Null, Value::SingleQuotedString))
+            };
+            let elem = elements.into_iter().map(element).collect();
+            *expr = Expr::Array(Array { elem, named: true });
+            return self.cast(expr, &Kind::Text.array(), sql);
+        }
         if let (Expr::Array(array), Some(sql), Some(from)) =
             (&mut *expr, element_sql(sql), from.element())
         {
@@ -175,6 +194,7 @@ impl Resolver<'_> {
         let is_cut = from.is_text() || *from == Kind::Other;
         match to {
             Kind::Decimal if is_cut || from.is_integer() => {}
+            _ if *to.leaf() == Kind::Decimal && self.round_floats(expr, from, &to) => {}
             _ => self.convert(expr, from, &to),
         }
         let declared = declared_type(sql);
@@ -204,6 +224,46 @@ impl Resolver<'_> {
             _ => {}
         }
         to
+    }
+
+    /// Rounds a float that is about to become a decimal to the digits that PostgreSQL keeps, and
+    /// likewise an array. Returns whether the value is such a float.
+    pub(in crate::resolve) fn round_floats(
+        &self,
+        value: &mut Expr,
+        from: &Kind,
+        to: &Kind,
+    ) -> bool {
+        let applies = match (from, to) {
+            (Kind::Array(from), Kind::Array(to)) => from.is_float() && to.is_decimal(),
+            _ => from.is_float() && to.is_decimal(),
+        };
+        let applies = applies && self.is_postgres() && self.version() >= SemanticsVersion::V4;
+        if applies {
+            *value = self.filled("postgres_float_digits($0)", &[taken(value)]);
+        }
+        applies
+    }
+
+    /// Returns the type of a cast in the spelling of the default dialect, in which `float` has 32
+    /// bits and `decimal` has no places.
+    pub(super) fn spelling(&self, data_type: &SqlType) -> String {
+        match data_type {
+            SqlType::Float(digits) if self.is_postgres() => {
+                let digits: Option<u8> = digits.to_string().trim_matches(['(', ')']).parse().ok();
+                if digits.is_some_and(|digits| digits <= 24) { "REAL" } else { "DOUBLE" }.to_owned()
+            }
+            SqlType::Custom(name, _) if name.to_string() == "name" => "STRING".to_owned(),
+            SqlType::Decimal(digits) | SqlType::Dec(digits) if self.is_postgres() => {
+                format!("NUMERIC{digits}")
+            }
+            SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _))
+                if self.is_postgres() && self.version() >= SemanticsVersion::V4 =>
+            {
+                format!("{}[]", self.spelling(element))
+            }
+            other => other.to_string(),
+        }
     }
 
     /// Returns a value as the text that a client would see.

@@ -1,9 +1,10 @@
 //! Finds the kind of each part of an expression, and translates the special forms of SQL.
 
-use rainstorm_functions::postgres::parse_interval;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::postgres::{parse_interval_in, parse_interval_of_field};
 use sqlparser::ast::{
-    AccessExpr, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, Ident, Spanned as _,
-    Subscript, UnaryOperator, Value,
+    AccessExpr, CastKind, CeilFloorKind, DateTimeField, Expr, Ident, Spanned as _, Subscript,
+    UnaryOperator, Value,
 };
 
 use super::casts::{array_of, decimal_literal};
@@ -44,11 +45,15 @@ impl Resolver<'_> {
             Expr::Case { operand, conditions, else_result, .. } => {
                 let (tests, results): (Vec<_>, Vec<_>) =
                     conditions.iter_mut().map(|it| (&mut it.condition, &mut it.result)).unzip();
-                self.unify(operand.as_deref_mut().into_iter().chain(tests), scope);
+                self.comparable(operand.as_deref_mut().into_iter().chain(tests), scope);
                 self.unify(results.into_iter().chain(else_result.as_deref_mut()), scope).settled()
             }
             Expr::InList { expr, list, .. } => {
                 self.compared([&mut **expr].into_iter().chain(list), scope)
+            }
+            Expr::InSubquery { expr, subquery, .. } => {
+                self.in_query(expr, subquery, scope);
+                Kind::Boolean
             }
             Expr::Between { expr, low, high, .. } => {
                 let low = if let Expr::Prefixed { value, .. } = &mut **low { value } else { low };
@@ -108,7 +113,7 @@ impl Resolver<'_> {
         exprs: impl IntoIterator<Item = &'e mut Expr>,
         scope: &Scope<'_>,
     ) -> Kind {
-        self.unify(exprs, scope);
+        self.comparable(exprs, scope);
         Kind::Boolean
     }
 
@@ -198,17 +203,7 @@ impl Resolver<'_> {
             }
             _ => return Kind::Other,
         };
-        let sql = match data_type {
-            DataType::Float(digits) if self.is_postgres() => {
-                let digits: Option<u8> = digits.to_string().trim_matches(['(', ')']).parse().ok();
-                if digits.is_some_and(|digits| digits <= 24) { "REAL" } else { "DOUBLE" }.to_owned()
-            }
-            DataType::Custom(name, _) if name.to_string() == "name" => "STRING".to_owned(),
-            DataType::Decimal(digits) | DataType::Dec(digits) if self.is_postgres() => {
-                format!("NUMERIC{digits}")
-            }
-            other => other.to_string(),
-        };
+        let sql = self.spelling(data_type);
         let (from, to) = (self.typed(&mut value, scope), Kind::named(&sql));
         let applies = self.is_postgres()
             || from.is_logical()
@@ -233,9 +228,14 @@ impl Resolver<'_> {
     }
 
     fn interval(&mut self, expr: &mut Expr) -> Kind {
+        let has_fields = self.is_postgres() && self.version() >= SemanticsVersion::V4;
         if let Expr::Interval(interval) = expr
-            && interval.leading_field.is_none()
-            && let Some(parts) = string(&interval.value).and_then(parse_interval)
+            && let Some(text) = string(&interval.value)
+            && let Some(parts) = match &interval.leading_field {
+                None => parse_interval_in(text, self.version()),
+                Some(field) if has_fields => parse_interval_of_field(text, &field.to_string()),
+                Some(_) => None,
+            }
             && length_of(interval).is_none_or(|length| self.is_postgres() && length != parts)
         {
             *expr = of_parts(parts, interval.value.span());
@@ -397,7 +397,6 @@ fn kind_of_form(expr: &Expr) -> Kind {
         | Expr::IsNotNull(_)
         | Expr::IsUnknown(_)
         | Expr::IsNotUnknown(_)
-        | Expr::InSubquery { .. }
         | Expr::Like { .. }
         | Expr::ILike { .. }
         | Expr::SimilarTo { .. }

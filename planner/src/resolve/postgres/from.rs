@@ -79,7 +79,7 @@ impl Resolver<'_> {
             return Some((array_of(vec![expr], &Kind::Other), vec![(None, kind)]));
         }
         let kinds = self.arguments(function, &name, scope);
-        let Some(found) = Match::best(&name, &kinds) else {
+        let Some(found) = Match::best(&name, &kinds, self.version()) else {
             self.no_signature(&name, &kinds, span);
             return Some((array_of(Vec::new(), &Kind::Other), vec![(None, Kind::Other)]));
         };

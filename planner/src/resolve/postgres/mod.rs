@@ -12,12 +12,13 @@
 //! - `expression`: walks an expression; `operators`, `calls`, `casts` and `rows` translate its parts
 //! - `signatures`: the table of functions and operators, whose right sides `template` fills
 //! - `query` and `select`: the rules for whole clauses
-//! - `from`: functions in FROM; `names`: the names of columns
+//! - `from`: functions in FROM; `names`: the names of columns; `jsonb`: comparisons of `jsonb`
 
 mod calls;
 mod casts;
 mod expression;
 mod from;
+mod jsonb;
 mod names;
 mod operators;
 mod query;
@@ -28,6 +29,7 @@ mod template;
 
 use std::ops::ControlFlow;
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{Expr, FormatClause, Query, VisitMut, VisitorMut};
 
 pub(super) use self::names::column_name;
@@ -57,6 +59,10 @@ impl Resolver<'_> {
         self.context.is_postgres()
     }
 
+    pub(super) fn version(&self) -> SemanticsVersion {
+        self.context.semantics().version
+    }
+
     /// Translates the expressions in a part of a statement.
     pub(super) fn translate_all<T: VisitMut>(&mut self, node: &mut T, scope: &Scope<'_>) {
         each_operand(node, 0, |expr| drop(self.translate(expr, scope)));
@@ -81,7 +87,11 @@ impl Resolver<'_> {
 
     /// Returns whether the other dialects may need a translation of this part of an expression.
     fn is_new(&self, part: &Expr, scope: &Scope<'_>) -> bool {
-        let has_new_form = |name: &str| signatures(name).iter().any(|it| it.is_in_all_dialects);
+        let has_new_form = |name: &str| {
+            signatures(name)
+                .iter()
+                .any(|form| form.is_in_all_dialects && form.since <= self.version())
+        };
         match part {
             Expr::Identifier(name) => {
                 scope.kind_of(None, &name.value).is_some_and(|it| it.is_logical())

@@ -2,6 +2,7 @@
 
 use sqlparser::ast::{BinaryOperator as Op, Expr, Spanned as _, Value};
 
+use super::jsonb::{select_keys, to_key};
 use super::signatures::Match;
 use super::template::{literal, operand, string, taken};
 use crate::parse::interval::multiply;
@@ -15,6 +16,11 @@ impl Resolver<'_> {
         if is_comparison(op) {
             let is_ordering = !matches!(op, Op::Eq | Op::NotEq);
             return self.comparison(left, right, is_ordering, scope);
+        }
+        if let (Expr::Tuple(left), Op::Overlaps, Expr::Tuple(right)) =
+            (&mut **left, &*op, &mut **right)
+        {
+            return self.periods(left.iter_mut().chain(right), scope);
         }
         let kinds = [self.typed(left, scope), self.typed(right, scope)];
         if matches!(op, Op::And | Op::Or | Op::Overlaps) {
@@ -34,7 +40,7 @@ impl Resolver<'_> {
             return Kind::Interval;
         }
         let is_open = kinds.contains(&Kind::Other) && !is_custom && is_arithmetic;
-        let found = Match::best(&name, &kinds).filter(|_| !is_open);
+        let found = Match::best(&name, &kinds, self.version()).filter(|_| !is_open);
         let Expr::BinaryOp { left, right, .. } = expr else { return Kind::Other };
         match found {
             // The other dialects have arrows of their own for strings.
@@ -72,11 +78,27 @@ impl Resolver<'_> {
             }
             return Kind::Boolean;
         }
-        match self.unify([&mut *left, right], scope).leaf() {
+        match self.comparable([&mut *left, right], scope).leaf() {
+            kind if self.has_key(kind) => Kind::Boolean,
             Kind::Json => self.refuse(left, "comparing json without a cast to jsonb"),
             Kind::Jsonb if is_ordering => self.refuse(left, "ordering jsonb"),
             _ => Kind::Boolean,
         }
+    }
+
+    /// Translates the bounds of OVERLAPS. A string literal is a time like the others.
+    fn periods<'e>(
+        &mut self,
+        bounds: impl Iterator<Item = &'e mut Expr>,
+        scope: &Scope<'_>,
+    ) -> Kind {
+        let bounds: Vec<_> = bounds.map(|bound| (self.typed(bound, scope), bound)).collect();
+        let times = bounds.iter().map(|(kind, _)| kind).filter(|kind| **kind != Kind::Interval);
+        let time = Kind::common(times);
+        for (kind, bound) in bounds {
+            self.give_type(bound, &kind, &time);
+        }
+        Kind::Boolean
     }
 
     fn arithmetic(&mut self, expr: &mut Expr, kinds: &[Kind; 2]) -> Kind {
@@ -118,10 +140,19 @@ impl Resolver<'_> {
         };
         let (value, values) = (self.typed(left, scope), self.typed(right, scope));
         self.note_parameter(right, &value.clone().array());
+        let is_list = string(right).is_some() || matches!(**right, Expr::Subquery(_));
         if string(right).is_some() {
-            self.convert(right, &values, &value.settled().array());
+            self.convert(right, &values, &value.clone().settled().array());
         } else if let Some(element) = values.element() {
             self.give_type(left, &value, element);
+        }
+        let other = values.element().or(is_list.then_some(&values));
+        if other.is_some_and(|other| self.has_key(&Kind::common([&value, other]))) {
+            to_key(left);
+            match &mut **right {
+                Expr::Subquery(query) => select_keys(query),
+                array => to_key(array),
+            }
         }
         Kind::Boolean
     }

@@ -1,6 +1,7 @@
 //! PostgreSQL's rules for whole clauses: the order of NULL, and the types of VALUES, of set
 //! operations and of assigned values.
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{
     Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause, OrderBy,
     OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Spanned as _, TableFactor,
@@ -9,7 +10,7 @@ use sqlparser::ast::{
 
 use super::template::{number, string, taken};
 use crate::catalog::{Column, TableDefinition};
-use crate::parse::{call, snippet};
+use crate::parse::{call, cast, custom_type, snippet};
 use crate::resolve::Resolver;
 use crate::resolve::kind::Kind;
 use crate::resolve::scope::{Columns, Scope};
@@ -95,8 +96,14 @@ impl Resolver<'_> {
             let cells = values.rows.iter_mut().filter_map(|row| row.content.get_mut(index));
             let mut cells: Vec<_> = cells.map(|cell| (self.translate(cell, scope), cell)).collect();
             if let Some(Some(target)) = targets.get(index) {
+                // The common type of a float and an exact number would be a float.
+                let is_mixed = cells.iter().any(|(kind, _)| !kind.leaf().is_float());
                 for (kind, cell) in &mut cells {
-                    self.assign(cell, kind, target);
+                    if is_mixed && self.round_floats(cell, kind, &target.kind) {
+                        **cell = cast(taken(cell), custom_type(target.declared.clone()));
+                    } else {
+                        self.assign(cell, kind, target);
+                    }
                 }
                 return Kind::Other;
             }
@@ -208,7 +215,14 @@ impl Resolver<'_> {
         let rounds = to.leaf().is_integer() && (from.leaf().is_decimal() || from.leaf().is_float());
         let drops_time = *to == Kind::Date && matches!(from, Kind::Timestamp | Kind::Instant);
         let prints = to.is_text() && !from.is_text() && *from != Kind::Other;
-        if is_literal && self.is_postgres() && matches!(to, Kind::Timestamp | Kind::Instant) {
+        let is_corrected = self.is_postgres() && self.version() >= SemanticsVersion::V4;
+        if self.round_floats(value, from, to) {
+            return;
+        }
+        if is_corrected && from.is_decimal() && to.is_float() {
+            self.convert(value, from, to);
+        } else if is_literal && self.is_postgres() && matches!(to, Kind::Timestamp | Kind::Instant)
+        {
             self.cast(value, from, &target.declared);
         } else if is_new || self.is_postgres() && (is_literal || rounds || drops_time || prints) {
             match value {

@@ -104,7 +104,7 @@ pub(in crate::resolve) fn order_by_input(
     }
 }
 
-fn value_of(item: &SelectItem) -> Option<&Expr> {
+pub(super) fn value_of(item: &SelectItem) -> Option<&Expr> {
     match item {
         SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
         _ => None,

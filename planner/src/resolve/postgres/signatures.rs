@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use rainstorm_core::semantics::SemanticsVersion;
+
 use crate::resolve::kind::Kind;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +31,8 @@ pub(super) struct Signature {
     pub(super) returns_set: bool,
     pub(super) template: Option<&'static str>,
     pub(super) is_in_all_dialects: bool,
+    /// The first version of SQL semantics that has it.
+    pub(super) since: SemanticsVersion,
 }
 
 static SIGNATURES: LazyLock<HashMap<&str, Vec<Signature>>> = LazyLock::new(|| {
@@ -71,6 +75,11 @@ impl Parameter {
 
 impl Signature {
     fn parse(line: &'static str) -> Option<(&'static str, Self)> {
+        let versioned = line.strip_prefix('v').and_then(|rest| {
+            let (version, rest) = rest.split_once(' ')?;
+            Some((SemanticsVersion(version.parse().ok()?), rest))
+        });
+        let (since, line) = versioned.unwrap_or((SemanticsVersion::V1, line));
         let (name, rest) = line.strip_prefix("+ ").unwrap_or(line).split_once('(')?;
         let (parameters, rest) = rest.split_once(") -> ")?;
         let (result, template) =
@@ -86,6 +95,7 @@ impl Signature {
             returns_set: result.starts_with("setof "),
             template,
             is_in_all_dialects: line.starts_with("+ "),
+            since,
         };
         Some((name, signature))
     }
@@ -146,9 +156,9 @@ impl Signature {
 impl Match {
     /// Finds the signature that fits best: the one that takes most arguments as they are, then the
     /// one that gives an untyped argument the type of another, and then the one that makes it text.
-    pub(super) fn best(name: &str, arguments: &[Kind]) -> Option<Self> {
-        let fitting =
-            signatures(name).iter().rev().filter_map(|signature| signature.fit(arguments));
+    pub(super) fn best(name: &str, arguments: &[Kind], version: SemanticsVersion) -> Option<Self> {
+        let known = signatures(name).iter().filter(|signature| signature.since <= version);
+        let fitting = known.rev().filter_map(|signature| signature.fit(arguments));
         fitting.max_by_key(|(_, rank)| *rank).map(|(found, _)| found)
     }
 

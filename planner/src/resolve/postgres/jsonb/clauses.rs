@@ -1,0 +1,144 @@
+//! Sorts, groups and deduplicates `jsonb` by its keys: in ORDER BY, GROUP BY, DISTINCT, windows and
+//! set operations.
+//!
+//! DISTINCT and set operations become GROUP BY, which `normalize::jsonb_groups` completes.
+
+use sqlparser::ast::{
+    Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Query, SelectItem, SetExpr, SetOperator,
+    SetQuantifier, TableFactor, Value,
+};
+
+use super::to_key;
+use crate::parse::snippet;
+use crate::resolve::Resolver;
+use crate::resolve::scope::{Columns, OutputColumn, Scope};
+
+impl Resolver<'_> {
+    /// Translates the keys of ORDER BY or DISTINCT ON, in which a bare name is a selected column
+    /// first. Returns for each whether it is `jsonb`.
+    fn translate_keys<'e>(
+        &mut self,
+        keys: impl Iterator<Item = &'e mut Expr>,
+        selected: &Columns,
+        scope: &Scope<'_>,
+    ) -> Vec<bool> {
+        let is_jsonb = |key: &mut Expr| {
+            let column = selected_column(key, selected).map(|(_, column)| column.kind.clone());
+            let kind = self.translate(key, scope);
+            self.has_key(&column.unwrap_or(kind))
+        };
+        keys.map(is_jsonb).collect()
+    }
+
+    /// Translates and resolves ORDER BY. Returns for each key whether it is `jsonb`, which
+    /// [`order_by_keys`](Self::order_by_keys) takes after all other rewrites.
+    pub(in crate::resolve) fn sort_keys(
+        &mut self,
+        order_by: &mut OrderBy,
+        selected: &Columns,
+        scope: &Scope<'_>,
+    ) -> Vec<bool> {
+        let are_jsonb = self.translate_keys(keys_of(order_by), selected, scope);
+        self.names(order_by, scope);
+        are_jsonb
+    }
+
+    /// Replaces the `jsonb` values in ORDER BY with their keys.
+    pub(in crate::resolve) fn order_by_keys(
+        order_by: &mut OrderBy,
+        are_jsonb: &[bool],
+        selected: &Columns,
+    ) {
+        for (key, _) in keys_of(order_by).zip(are_jsonb).filter(|(_, is_jsonb)| **is_jsonb) {
+            if let Some((_, column)) = selected_column(key, selected) {
+                *key = name_of(column);
+            }
+            to_key(key);
+        }
+    }
+
+    /// Turns a resolved UNION, INTERSECT or EXCEPT with a `jsonb` column into a GROUP BY over the rows
+    /// of both sides.
+    pub(in crate::resolve) fn combine_by_value(&self, body: &mut SetExpr, columns: &Columns) {
+        let SetExpr::SetOperation { op, set_quantifier, left, right } = body else { return };
+        let is_distinct = matches!(set_quantifier, SetQuantifier::None | SetQuantifier::Distinct);
+        if !is_distinct || !self.has_jsonb(columns) {
+            return;
+        }
+        let having = match op {
+            SetOperator::Union => "",
+            SetOperator::Intersect => "HAVING min(`side of the row`) < max(`side of the row`)",
+            SetOperator::Except | SetOperator::Minus => "HAVING max(`side of the row`) = 0",
+        };
+        for (number, side) in [left, right].into_iter().enumerate().filter(|_| !having.is_empty()) {
+            let sql = format!("SELECT *, {number} AS `side of the row` FROM (SELECT 1) AS `side`");
+            **side = over(&sql, (**side).clone());
+        }
+        (*op, *set_quantifier) = (SetOperator::Union, SetQuantifier::All);
+        *body = self.grouped(body.clone(), columns, having);
+    }
+
+    fn has_jsonb(&self, columns: &Columns) -> bool {
+        !columns.open && columns.list.iter().any(|column| self.has_key(&column.kind))
+    }
+
+    /// Groups rows by all their columns.
+    fn grouped(&self, rows: SetExpr, columns: &Columns, having: &str) -> SetExpr {
+        let sql = format!("SELECT 1 FROM (SELECT 1) AS `distinct rows` {having}");
+        let mut grouped = over(&sql, rows);
+        if let SetExpr::Select(select) = &mut grouped {
+            let names = || columns.list.iter().map(name_of);
+            let jsonb = columns.list.iter().filter(|column| self.has_key(&column.kind));
+            let mut keys: Vec<_> = jsonb.map(name_of).collect();
+            keys.iter_mut().for_each(to_key);
+            select.projection = names().map(SelectItem::UnnamedExpr).collect();
+            select.group_by = GroupByExpr::Expressions(names().chain(keys).collect(), Vec::new());
+        }
+        grouped
+    }
+}
+
+/// Returns the SELECT in `sql`, with `rows` as its derived table.
+fn over(sql: &str, rows: SetExpr) -> SetExpr {
+    let mut outer = snippet::query(sql);
+    if let Some(inner) = derived_table(&mut outer) {
+        *inner.body = rows;
+    }
+    *outer.body
+}
+
+pub(super) fn derived_table(query: &mut Query) -> Option<&mut Query> {
+    let SetExpr::Select(select) = &mut *query.body else { return None };
+    match &mut select.from.first_mut()?.relation {
+        TableFactor::Derived { subquery, .. } => Some(subquery),
+        _ => None,
+    }
+}
+
+fn keys_of(order_by: &mut OrderBy) -> impl Iterator<Item = &mut Expr> {
+    let keys = match &mut order_by.kind {
+        OrderByKind::Expressions(keys) => &mut keys[..],
+        OrderByKind::All(_) => &mut [],
+    };
+    keys.iter_mut().map(|key| &mut key.expr)
+}
+
+/// Returns the selected column that a key names or numbers, and its index.
+fn selected_column<'c>(key: &Expr, selected: &'c Columns) -> Option<(usize, &'c OutputColumn)> {
+    let index = match key {
+        Expr::Identifier(name) => {
+            let name = &selected.find(&name.value).one()?.name;
+            selected.list.iter().position(|column| column.name == *name)?
+        }
+        Expr::Value(value) if !selected.open => match &value.value {
+            Value::Number(digits, _) => digits.parse::<usize>().ok()?.checked_sub(1)?,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Some((index, selected.list.get(index)?))
+}
+
+fn name_of(column: &OutputColumn) -> Expr {
+    Expr::Identifier(Ident::with_quote('`', &column.name))
+}
