@@ -1,5 +1,6 @@
 """One Apache Kafka broker on loopback, and an independent client for it."""
 
+import shutil
 import socket
 import struct
 import subprocess
@@ -11,7 +12,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from host import CACHE, HERE, TIMEOUT_SECONDS, free_ports, locked, wait_until
+from host import HERE, TIMEOUT_SECONDS, cached, free_ports, wait_until
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 
@@ -19,20 +20,41 @@ KAFKA_VERSION = "4.4.0"
 USER, PASSWORD = "test", "testtest1"
 # Tests are short, so the broker's start matters more than its speed.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+CLASS_ARCHIVE = "classes.jsa"
 
 
 def maven_jars(name: str, *arguments: str) -> Path:
     """Returns a cached directory of jars, which Maven downloads the first time."""
-    jars = CACHE / name
-    with locked(jars):
-        if not jars.exists():
-            with tempfile.TemporaryDirectory(dir=CACHE) as download:
-                output = Path(download, "jars")
-                command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={output}"]
-                # Maven prints escape codes, which would end up in the tables of a benchmark.
-                subprocess.run(command, cwd=download, check=True, stdout=sys.stderr)
-                output.rename(jars)
-    return jars
+
+    def download(directory: Path) -> None:
+        command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={directory}"]
+        # Maven prints escape codes, which would end up in the tables of a benchmark.
+        subprocess.run(command, cwd=directory.parent, check=True, stdout=sys.stderr)
+
+    return cached(name, download)
+
+
+def prepared_broker() -> Path:
+    """Returns a cached directory with a formatted `log`, and the JVM's archive of loaded classes.
+
+    A broker that has both starts in less than half the time.
+    """
+
+    def prepare(directory: Path) -> None:
+        archive = f"-XX:ArchiveClassesAtExit={directory / CLASS_ARCHIVE}"
+        with tempfile.TemporaryDirectory() as name:
+            broker = Broker(Path(name), [*QUICK_START, archive], is_prepared=False)
+            shutil.copytree(broker.directory / "log", directory / "log")
+            try:
+                broker.start()
+                topic = broker.topic()
+                broker.send(topic, ["a message"])
+                broker.records(topic, at_least=1)
+                broker.stop()
+            finally:
+                broker.kill()
+
+    return cached(f"kafka-{KAFKA_VERSION}-prepared", prepare)
 
 
 class Broker:
@@ -41,7 +63,9 @@ class Broker:
     The broker and its clients share one self-signed `certificate` and its `key`.
     """
 
-    def __init__(self, directory: Path, java_options: Iterable[str] = QUICK_START) -> None:
+    def __init__(
+        self, directory: Path, java_options: Iterable[str] = QUICK_START, is_prepared: bool = True
+    ) -> None:
         self.directory = directory
         self.certificate, self.key = directory / "cert.pem", directory / "key.pem"
         ports = free_ports(4)
@@ -56,6 +80,13 @@ class Broker:
         settings = (HERE / "kafka-broker" / "server.properties").read_text()
         self.settings = directory / "server.properties"
         self.settings.write_text(settings.format(controller=controller, **vars(self)))
+        if is_prepared:
+            shutil.copytree(prepared_broker() / "log", directory / "log", dirs_exist_ok=True)
+            self.java.append(f"-XX:SharedArchiveFile={prepared_broker() / CLASS_ARCHIVE}")
+        else:
+            self.format_log()
+
+    def format_log(self) -> None:
         scram = f"SCRAM-SHA-512=[name={USER},password={PASSWORD}]"
         tool = ["kafka.tools.StorageTool", "format", "-t", "test", "--add-scram", scram]
         subprocess.run([*self.java, *tool, "-c", self.settings], check=True, capture_output=True)
@@ -82,6 +113,12 @@ class Broker:
             return "Kafka Server started" in log.read_text()
 
         wait_until("Kafka has started", is_ready)
+
+    def stop(self) -> None:
+        """Shuts the broker down in order."""
+        if self.process is not None:
+            self.process.terminate()
+            self.process.wait()
 
     def kill(self) -> None:
         """Ends the broker with SIGKILL."""

@@ -7,6 +7,7 @@ import random
 import shutil
 import socket
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -59,6 +60,19 @@ def locked(path: Path) -> Iterator[None]:
     with open(f"{path}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
+
+
+def cached(name: str, fill: Callable[[Path], object]) -> Path:
+    """Returns a directory of the cache, which `fill` gets to write the first time."""
+    directory = CACHE / name
+    with locked(directory):
+        if not directory.exists():
+            with tempfile.TemporaryDirectory(dir=CACHE) as parent:
+                unfinished = Path(parent, name)
+                unfinished.mkdir()
+                fill(unfinished)
+                unfinished.rename(directory)
+    return directory
 
 
 def conda_program(name: str, environment: str, packages: list[str], cache: Path = CACHE) -> str:

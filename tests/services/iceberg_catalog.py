@@ -1,5 +1,6 @@
 """Apache's REST catalog on SeaweedFS, and its tables as Java and PyIceberg read and change them."""
 
+import hashlib
 import itertools
 import json
 import os
@@ -14,7 +15,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from broker import QUICK_START, maven_jars
-from host import HERE, TIMEOUT_SECONDS, free_ports, wait_until
+from host import HERE, TIMEOUT_SECONDS, cached, free_ports, wait_until
 from seaweedfs import ACCESS_KEY, SECRET_KEY, SeaweedFs, isolated
 
 VERSION = "1.12.0"
@@ -72,6 +73,20 @@ def iceberg_type(short: Any, ids: Iterator[int]) -> Any:
     return short
 
 
+def class_path() -> str:
+    """Returns the class path of the server, which is downloaded and compiled the first time."""
+    pom = str(SOURCES / "pom.xml")
+    jars = maven_jars(f"iceberg-{VERSION}", "-f", pom, "dependency:copy-dependencies")
+    sources = sorted(SOURCES.glob("*.java"))
+
+    def compile_sources(directory: Path) -> None:
+        javac = ["javac", *(f"-J{flag}" for flag in QUICK_START), "-nowarn", "-proc:none"]
+        subprocess.run([*javac, "-cp", f"{jars}/*", "-d", directory, *sources], check=True)
+
+    digest = hashlib.sha256(b"".join(source.read_bytes() for source in sources)).hexdigest()[:12]
+    return f"{cached(f'iceberg-{VERSION}-{digest}', compile_sources)}:{jars}/*"
+
+
 class Catalog:
     """One JVM, which serves the catalog and also acts as another engine."""
 
@@ -94,12 +109,7 @@ class Catalog:
             "warehouse": self.warehouse,
             "io-impl": "org.apache.iceberg.aws.s3.S3FileIO",
         }
-        pom = str(SOURCES / "pom.xml")
-        jars = maven_jars(f"iceberg-{VERSION}", "-f", pom, "dependency:copy-dependencies")
-        path = ["-cp", f"{directory}:{jars}/*"]
-        javac = ["javac", *(f"-J{flag}" for flag in QUICK_START), "-nowarn", "-proc:none", *path]
-        subprocess.run([*javac, "-d", directory, *SOURCES.glob("*.java")], check=True)
-        java = ["java", "-Xmx1g", *QUICK_START, *path, "CatalogServer", str(port)]
+        java = ["java", "-Xmx1g", *QUICK_START, "-cp", class_path(), "CatalogServer", str(port)]
         with (directory / "log").open("wb") as log:
             self.process = subprocess.Popen(
                 [*java, *map("=".join, settings.items())],

@@ -27,6 +27,10 @@ SETUP = f"""CREATE DATABASE {DATABASE} CHARSET utf8mb4;
     GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {USER}"""
 
 
+def server_program() -> str:
+    return conda_program("mysqld", f"mysql-{VERSION}", [f"mysql-server={VERSION}"])
+
+
 class Mysql:
     """A server on loopback. Its methods log in as `root`, and Rainstorm as `USER`."""
 
@@ -38,11 +42,10 @@ class Mysql:
         self.database: str | None = DATABASE
 
     def command(self) -> list[str]:
-        program = conda_program("mysqld", f"mysql-{VERSION}", [f"mysql-server={VERSION}"])
         place = [f"--datadir={self.data}", f"--tmpdir={self.directory}"]
         log = f"--log-error={self.directory / 'error.log'}"
         account = f"--user={getpass.getuser()}"
-        return [program, "--no-defaults", account, *place, log, *SMALL.split()]
+        return [server_program(), "--no-defaults", account, *place, log, *SMALL.split()]
 
     def start(self, *options: str) -> None:
         address = ["--bind-address=127.0.0.1", f"--port={self.port}", "--socket=mysql.sock"]

@@ -10,7 +10,8 @@ from decimal import Decimal
 import psycopg
 import pytest
 from database import Database
-from host import HERE, TIMEOUT_SECONDS, conda_program
+from drivers import environment_with, node_modules, pgx_client
+from host import HERE, TIMEOUT_SECONDS
 
 SHOP = """
 CREATE SCHEMA "Shop";
@@ -54,12 +55,6 @@ def run(*command, **options):
     return result
 
 
-def environment_with(program, package):
-    """Returns an environment whose PATH has a program, which is installed if it is missing."""
-    found = shutil.which(program) or conda_program(program, package, [package])
-    return os.environ | {"PATH": f"{os.environ['PATH']}:{os.path.dirname(found)}", "TZ": "UTC"}
-
-
 def check_orders(output):
     found = json.loads(output)
     (order,) = found["rows"]
@@ -70,19 +65,14 @@ def check_orders(output):
 
 
 def test_node_postgres(url, tmp_path):
-    options = {"cwd": tmp_path, "env": environment_with("npm", "nodejs")}
     shutil.copy(HERE / "clients" / "orders.mjs", tmp_path)
-    run("npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", "pg@8.16.3", **options)
-    check_orders(run("node", "orders.mjs", url, **options).stdout)
+    (tmp_path / "node_modules").symlink_to(node_modules())
+    environment = environment_with("npm", "nodejs")
+    check_orders(run("node", "orders.mjs", url, cwd=tmp_path, env=environment).stdout)
 
 
-def test_pgx(url, tmp_path):
-    environment = environment_with("go", "go-nocgo") | {"CGO_ENABLED": "0", "GONOSUMDB": "*"}
-    options = {"cwd": tmp_path, "env": environment}
-    shutil.copy(HERE / "clients" / "orders.go", tmp_path)
-    run("go", "mod", "init", "orders", **options)
-    run("go", "get", "github.com/jackc/pgx/v5/pgxpool@v5.13.0", **options)
-    check_orders(run("go", "run", ".", url, **options).stdout)
+def test_pgx(url):
+    check_orders(run(pgx_client(), url, env=os.environ | {"TZ": "UTC"}).stdout)
 
 
 def test_a_dump_restores_in_postgresql(url, postgres):
