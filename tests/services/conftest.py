@@ -10,6 +10,7 @@ from iceberg_catalog import Catalog, Table
 from mysql import mysql_server, stopped_mysql
 from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
+from schedule import SEED
 from seaweedfs import SeaweedFs, isolated
 from sharing import SharedServers
 
@@ -19,6 +20,11 @@ TESTS_PER_CORE = 3
 
 def pytest_xdist_auto_num_workers():
     return min(TESTS_PER_CORE * len(os.sched_getaffinity(0)), 12)
+
+
+def pytest_terminal_summary(terminalreporter, exitstatus):
+    if exitstatus == pytest.ExitCode.TESTS_FAILED:
+        terminalreporter.line(f"SEED={SEED} repeats the faults and the random inputs of this run")
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -3,7 +3,6 @@
 FAULTS sets the number of faults, and SEED repeats their sequence.
 """
 
-import os
 import random
 import signal
 import subprocess
@@ -13,9 +12,9 @@ import time
 import pytest
 from host import wait_until
 from postgres import tool
+from schedule import SEED, fault_count, schedule
 
-FAULTS = int(os.environ.get("FAULTS", "50"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("FAULTS")
 ACCOUNTS = 20_000
 TOTAL = 2 * ACCOUNTS * 100
 
@@ -129,16 +128,13 @@ class Bank:
             lambda: self.restart_postgres("fast"),
             self.cut_connections,
         ]
-        for number in range(FAULTS):
-            if number % len(kinds) == 0:
-                self.random.shuffle(kinds)
-            kinds[number % len(kinds)]()
+        for fault in schedule(self.random, kinds, FAULTS):
+            fault()
             time.sleep(self.random.uniform(0.2, 2.5))
 
 
 @pytest.mark.long
 def test_views_and_written_tables_equal_the_database_after_faults(postgres, rainstorm):
-    print(f"SEED={SEED}")
     bank = Bank(postgres, rainstorm)
     bank.start()
     threads = [threading.Thread(target=it) for it in (bank.transfer, bank.watch_total)]
