@@ -8,7 +8,7 @@
 
 mod reading;
 mod removal;
-pub(in crate::script) mod row_locks;
+pub(in crate::script) mod locks;
 pub(in crate::script) mod state;
 mod steps;
 
@@ -23,7 +23,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 use tokio::sync::watch;
 
-use self::row_locks::{Owner, RowLocks};
+use self::locks::{Owner, Locks};
 use self::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Stop, with_state};
@@ -33,7 +33,7 @@ use crate::sql_state;
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     open: Arc<Mutex<HashMap<String, Arc<Transaction>>>>,
-    pub(in crate::script) rows: Arc<RowLocks>,
+    pub(in crate::script) rows: Arc<Locks>,
 }
 
 /// The transaction in which a script is.

@@ -9,7 +9,7 @@ use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::script::Step;
 
 use super::Current;
-use super::row_locks::{Deadlock, Owner};
+use super::locks::{Deadlock, Owner};
 use crate::events::{Stop, with_state};
 use crate::planning::Planned;
 use crate::script::Scripts;

@@ -13,7 +13,7 @@ use rainstorm_planner::write::WritePlan;
 use rainstorm_timeline::{Definition, Timeline, Write, with_uncommitted};
 use tokio::sync::watch;
 
-use super::row_locks::Owner;
+use super::locks::Owner;
 use crate::events::{Stop, with_state};
 use crate::sql_state;
 

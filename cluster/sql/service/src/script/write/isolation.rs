@@ -14,7 +14,7 @@ use rainstorm_engine::hash::{hash_bytes, hash_columns};
 use super::keys::{chunks, keys_of};
 use super::writer::Writer;
 use crate::events::{Stop, with_state};
-use crate::script::transaction::row_locks::{Deadlock, Row};
+use crate::script::transaction::locks::{Deadlock, Row};
 use crate::script::transaction::state::check_size;
 use crate::sql_state;
 

@@ -24,7 +24,7 @@ use super::sequences::Sequences;
 use crate::events::Stop;
 use crate::own_thread::on_own_thread;
 use crate::script::Scripts;
-use crate::script::transaction::row_locks::Owner;
+use crate::script::transaction::locks::Owner;
 use crate::script::transaction::state::{Transaction, check_size};
 
 /// An INSERT of more rows locks its table instead of their keys.

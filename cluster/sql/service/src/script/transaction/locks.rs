@@ -19,7 +19,7 @@ type OwnerId = u64;
 
 /// All row locks of a leader.
 #[derive(Debug, Default)]
-pub(crate) struct RowLocks {
+pub(crate) struct Locks {
     table: Mutex<Table>,
     released: Notify,
     last_owner: AtomicU64,
@@ -50,7 +50,7 @@ impl Table {
 /// A transaction, or a statement outside one. Dropping it releases its locks.
 #[derive(Debug)]
 pub(in crate::script) struct Owner {
-    all: Arc<RowLocks>,
+    all: Arc<Locks>,
     id: OwnerId,
     /// Its locks, oldest first.
     held: Mutex<Vec<Row>>,
@@ -70,7 +70,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl Owner {
-    pub(in crate::script) fn new(all: &Arc<RowLocks>) -> Self {
+    pub(in crate::script) fn new(all: &Arc<Locks>) -> Self {
         let id = all.last_owner.fetch_add(1, Ordering::Relaxed);
         Self { all: Arc::clone(all), id, held: Mutex::default() }
     }
@@ -168,7 +168,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_wait_that_closes_a_cycle_fails_and_the_others_continue() {
-        let all = Arc::new(RowLocks::default());
+        let all = Arc::new(Locks::default());
         let [first, second, third] = [1, 2, 3].map(|key| {
             let owner = Owner::new(&all);
             assert_eq!(owner.claim(0, &[key], true), None);
