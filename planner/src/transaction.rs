@@ -2,14 +2,26 @@
 //!
 //! The open transaction of a session is one of its settings. A client's copy of the session therefore
 //! tells a new leader that the session is in a transaction, whose changes that leader lacks.
+//!
+//! An implicit transaction is a variable of each request instead. It leaves the session unchanged, so the
+//! session's cached plans stay valid.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
+
+use rainstorm_core::connector::timeline::Definition;
+use sqlparser::ast::Ident;
 
 /// The key of the setting that holds the open [`Transaction`]. SET cannot change it.
 pub const SETTING: &str = "transaction in progress";
 /// The prefix of that key, and of the keys of all settings about transactions.
 pub const SETTING_PREFIX: &str = "transaction";
+/// The key of the setting that enables implicit transactions.
+pub const IMPLICIT_SETTING: &str = "transaction.implicit";
+/// The variable that holds the id of a script's implicit transaction. Planning fails for a statement that
+/// must first commit this transaction, and the caller then plans it without the variable.
+pub const IMPLICIT_VARIABLE: &str = "implicit transaction";
 
 /// An isolation level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +101,52 @@ pub struct Modes {
     pub(crate) is_read_only: Option<bool>,
 }
 
+/// The mode of a table lock. The modes and their conflicts are those of PostgreSQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LockMode {
+    /// The mode of readers. It is never taken, because readers do not wait.
+    AccessShare,
+    /// Taken by SELECT … FOR UPDATE.
+    RowShare,
+    /// Taken by INSERT, UPDATE and DELETE.
+    RowExclusive,
+    /// Admits writers, but conflicts with itself.
+    ShareUpdateExclusive,
+    /// Excludes writers.
+    Share,
+    /// Excludes writers, and conflicts with itself.
+    ShareRowExclusive,
+    /// Also excludes SELECT … FOR UPDATE.
+    Exclusive,
+    /// Taken by TRUNCATE.
+    AccessExclusive,
+}
+
+impl LockMode {
+    /// Returns whether two transactions cannot hold these modes on one table.
+    pub fn conflicts_with(self, other: Self) -> bool {
+        let stronger = self.max(other);
+        match self.min(other) {
+            Self::AccessShare => false,
+            Self::RowShare => stronger >= Self::Exclusive,
+            Self::RowExclusive => stronger >= Self::Share,
+            Self::Share => stronger > Self::Share,
+            _ => true,
+        }
+    }
+}
+
+/// LOCK TABLE, with the names of its tables or with their definitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockTables<T> {
+    /// The tables, in the order in which they are locked.
+    pub tables: Vec<T>,
+    /// The mode.
+    pub mode: LockMode,
+    /// False for NOWAIT.
+    pub waits: bool,
+}
+
 /// A statement that controls transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransactionCommand {
@@ -98,6 +156,8 @@ pub enum TransactionCommand {
     SetModes(Modes),
     /// SET SESSION CHARACTERISTICS AS TRANSACTION.
     SetDefaults(Modes),
+    /// LOCK TABLE.
+    Lock(LockTables<Ident>),
     /// A statement that the leader runs as it is written.
     Step(TransactionStep),
 }
@@ -111,6 +171,10 @@ pub enum TransactionStep {
     SetIsolation(Isolation),
     /// Notes that a statement has changed a definition, which no rollback undoes.
     NoteDefinition,
+    /// LOCK TABLE.
+    Lock(LockTables<Arc<Definition>>),
+    /// Locks a table for TRUNCATE. The next step deletes its rows.
+    Truncate(Arc<Definition>),
     /// SAVEPOINT.
     Savepoint(String),
     /// RELEASE SAVEPOINT.

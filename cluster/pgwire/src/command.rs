@@ -126,7 +126,7 @@ impl Parser<'_> {
             "RELEASE" => self.control(Control::Release),
             // Nothing listens, tables are compacted by themselves, and plans need no statistics.
             "UNLISTEN" => Command::Accepted("UNLISTEN"),
-            "LOCK" => return self.lock().map(Some),
+            "LOCK" => return Ok(self.lock()),
             "VACUUM" => Command::Accepted("VACUUM"),
             "ANALYZE" if !self.accept("TABLE") => Command::Accepted("ANALYZE"),
             "SET" => return self.set(),
@@ -151,15 +151,10 @@ impl Parser<'_> {
         }))
     }
 
-    /// Accepts the lock that `pg_dump` takes. It only keeps a table from being dropped meanwhile, which
-    /// a later read would report.
-    fn lock(&self) -> Result<Command> {
-        let mut words = self.tokens.windows(2).map(|pair| format!("{} {}", pair[0], pair[1]));
-        if words.any(|it| it.eq_ignore_ascii_case("ACCESS SHARE")) {
-            return Ok(Command::Accepted("LOCK TABLE"));
-        }
-        Err(StatementError::unsupported("LOCK TABLE")
-            .with_hint("lock rows with SELECT … FOR UPDATE"))
+    /// Accepts the lock that `pg_dump` takes, in every dialect. It is the lock of readers, who never wait.
+    fn lock(&self) -> Option<Command> {
+        let is_mode = |pair: &[&Token]| is_word(pair[0], "ACCESS") && is_word(pair[1], "SHARE");
+        self.tokens.windows(2).any(is_mode).then_some(Command::Accepted("LOCK TABLE"))
     }
 
     fn control(&self, control: Control) -> Command {

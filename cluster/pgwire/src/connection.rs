@@ -6,7 +6,7 @@ use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
 
 use super::backends::Backend;
-use super::client::Client;
+use super::client::{Client, Following};
 use super::command::Command;
 use super::cursor::Layout;
 use super::extended::Extended;
@@ -50,8 +50,9 @@ impl Connection {
                 query = Some(Query::default());
             }
             let must_flush = matches!(message, Frontend::Flush(_));
-            let answer = answer(message, &mut client, &mut extended, &mut query);
-            let answered = tokio::select! {
+            let following = following(&message, &reader);
+            let answer = answer(message, following, &mut client, &mut extended, &mut query);
+            let mut answered = tokio::select! {
                 biased;
                 () = backend.cancelled.notified() => {
                     let message = "the statement was cancelled by the client";
@@ -62,9 +63,12 @@ impl Connection {
             };
             client.import.take_if(|_| answered.is_err());
             let ends_cycle = client.import.is_none() && (query.take().is_some() || is_sync);
+            if ends_cycle && answered.is_ok() {
+                answered = client.commit_implicit().await;
+            }
             if let Err(error) = &answered {
                 client.out.error(error);
-                client.fail();
+                Box::pin(client.fail()).await;
                 is_skipping = !ends_cycle;
             }
             // A failed write ends the loop.
@@ -78,12 +82,28 @@ impl Connection {
     }
 }
 
-/// The statements of a simple query that have not run yet. They wait while a COPY gets its data.
-type Query = std::vec::IntoIter<Command>;
+/// The statements of a simple query. They wait while a COPY gets its data.
+#[derive(Default)]
+struct Query {
+    /// Those that have not run yet.
+    remaining: std::vec::IntoIter<Command>,
+    has_several: bool,
+}
+
+/// Returns what follows the statement that a Describe or an Execute may start.
+fn following(message: &Frontend, reader: &Reader) -> Following<'static> {
+    let is_last = match message {
+        Frontend::Describe(_) => reader.has_sync_after(1),
+        Frontend::Execute(_) => reader.has_sync_after(0),
+        _ => false,
+    };
+    if is_last { Following::Nothing } else { Following::Unknown }
+}
 
 /// Each large future is boxed alone, so that a small message does not pay for copying it.
 async fn answer(
     message: Frontend,
+    following: Following<'_>,
     client: &mut Client,
     extended: &mut Extended,
     query: &mut Option<Query>,
@@ -96,16 +116,20 @@ async fn answer(
     }
     match message {
         Frontend::Query(text) => {
-            let query = query.insert(Command::parse_all(&text.query)?.into_iter());
-            if query.as_slice().is_empty() {
+            let commands = Command::parse_all(&text.query)?;
+            if commands.is_empty() {
                 return client.out.send(&EmptyQueryResponse::new());
             }
+            let has_several = commands.len() > 1;
+            let query = query.insert(Query { remaining: commands.into_iter(), has_several });
             Box::pin(run(query, client)).await
         }
         Frontend::Parse(parse) => Box::pin(extended.parse(parse, client)).await,
         Frontend::Bind(bind) => extended.bind(bind, client),
-        Frontend::Describe(describe) => Box::pin(extended.describe(describe, client)).await,
-        Frontend::Execute(execute) => Box::pin(extended.execute(execute, client)).await,
+        Frontend::Describe(describe) => {
+            Box::pin(extended.describe(describe, following, client)).await
+        }
+        Frontend::Execute(execute) => Box::pin(extended.execute(execute, following, client)).await,
         Frontend::Close(close) => extended.close(close, client),
         // The protocol ignores the rest of a COPY that has failed.
         Frontend::Sync(_)
@@ -120,9 +144,11 @@ async fn answer(
 /// Runs statements in order, up to the first that fails or waits for data.
 async fn run(query: &mut Query, client: &mut Client) -> Result<()> {
     while client.import.is_none()
-        && let Some(command) = query.next()
+        && let Some(command) = query.remaining.next()
     {
-        let mut started = client.start(&command, &[]).await?;
+        let later = Following::Commands(query.remaining.as_slice());
+        let following = if query.has_several { later } else { Following::Nothing };
+        let mut started = client.start(&command, &[], following).await?;
         if let Some(columns) = client.columns_of(&started)? {
             Layout::new(&columns, &[])?.describe(&columns, &mut client.out)?;
         }

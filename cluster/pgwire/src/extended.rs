@@ -17,7 +17,7 @@ use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 use tokio::sync::Semaphore;
 
-use super::client::{Client, Prepared, Started};
+use super::client::{Client, Following, Prepared, Started};
 use super::command::Command;
 use super::cursor::Layout;
 use super::value::{Type, decode, is_binary};
@@ -108,7 +108,12 @@ impl Extended {
         client.out.send(&BindComplete::new())
     }
 
-    pub(super) async fn describe(&mut self, describe: Describe, client: &mut Client) -> Result<()> {
+    pub(super) async fn describe(
+        &mut self,
+        describe: Describe,
+        following: Following<'_>,
+        client: &mut Client,
+    ) -> Result<()> {
         let name = describe.name.unwrap_or_default();
         if describe.target_type == STATEMENT {
             let statement = client.statement(&name)?;
@@ -126,7 +131,7 @@ impl Extended {
         let Portal { statement, values, formats, started } = portal;
         // A query changes nothing, so it can start now instead of being planned twice.
         if started.is_none() && matches!(&statement.command, Command::Sql(sql) if sql.is_query()) {
-            *started = Some(client.start(&statement.command, values).await?);
+            *started = Some(client.start(&statement.command, values, following).await?);
         }
         let columns = match (started, &statement.command) {
             (Some(started), _) => client.columns_of(started)?,
@@ -137,7 +142,12 @@ impl Extended {
         send_columns(columns.as_ref(), formats, client)
     }
 
-    pub(super) async fn execute(&mut self, execute: Execute, client: &mut Client) -> Result<()> {
+    pub(super) async fn execute(
+        &mut self,
+        execute: Execute,
+        following: Following<'_>,
+        client: &mut Client,
+    ) -> Result<()> {
         let name = execute.name.unwrap_or_default();
         // The portal is dropped if its statement fails or is cancelled.
         let mut portal = self.portals.remove(&name).ok_or_else(|| {
@@ -147,7 +157,7 @@ impl Extended {
         client.check_not_aborted(&portal.statement.command)?;
         let mut started = match portal.started.take() {
             Some(started) => started,
-            None => client.start(&portal.statement.command, &portal.values).await?,
+            None => client.start(&portal.statement.command, &portal.values, following).await?,
         };
         portal.statement.check(client.columns_of(&started)?.as_ref())?;
         let limit = u64::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);

@@ -70,6 +70,22 @@ impl Reader {
         }
     }
 
+    /// Returns whether a Sync has arrived, with at most `executes` Execute messages before it, and no other
+    /// message that can run a statement.
+    pub(super) fn has_sync_after(&self, mut executes: usize) -> bool {
+        let mut rest = &self.buffer[..];
+        while let Some(([kind, length @ ..], _)) = rest.split_first_chunk::<5>() {
+            match kind {
+                b'S' => return true,
+                b'E' if executes > 0 => executes -= 1,
+                b'H' | b'C' => {}
+                _ => return false,
+            }
+            rest = rest.get(1 + u32::from_be_bytes(*length) as usize..).unwrap_or_default();
+        }
+        false
+    }
+
     /// Waits until the client disconnects, and keeps what it sends meanwhile.
     pub(super) async fn closed(&mut self) {
         while self.buffer.len() < READ_AHEAD_BYTES {

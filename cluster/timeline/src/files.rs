@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_engine::connector::filesystem::managed::{Difference, Files, Part, StoredTable};
 use rainstorm_engine::connector::http::StoredLog;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
@@ -15,12 +15,15 @@ use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 use crate::state::record::Entry;
 use crate::state::relation::{Handle, Relation};
 use crate::timeline::{Timeline, on_thread};
+use crate::written::WrittenRows;
 
 /// How long a flush waits for the table's writers if it meets a foreign commit. Its own statement may
 /// be one of them.
 const WRITERS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a flush starts again because another leader has written the files.
 const FLUSHES_MAX: usize = 8;
+/// A larger foreign commit is not searched for its keys, and counts as a write of all rows.
+const SEARCHED_BYTES_MAX: u64 = 32 << 20;
 
 /// Both locks of a relation. Cheap to clone.
 #[derive(Clone)]
@@ -106,11 +109,46 @@ impl Timeline {
                 }
                 parts => parts?,
             };
+        let written = self.written_by_foreign(url, &files).boxed().await?;
         let mut entries = self.with(url, |relation| relation.definition_entries())?;
         let foreign = files.foreign;
         entries.push((url.clone(), Entry::Absorb { parts, foreign, files: Some(files) }));
-        self.commit(entries, alone.clone()).await?;
+        self.commit(entries, (self.recent_writes().committing(vec![written]), alone.clone()))
+            .await?;
         self.with(url, |relation| relation.is_suspect = false)
+    }
+
+    /// Returns the rows that the foreign commits in these files may have removed or replaced.
+    async fn written_by_foreign(&self, url: &str, after: &Arc<Files>) -> Result<WrittenRows> {
+        let (relation, before) =
+            self.with(url, |known| (Arc::clone(&known.stored.definition), known.files().cloned()))?;
+        let all = WrittenRows::all(&relation);
+        let Some(before) = before.filter(|before| !after.has_removal_since(before)) else {
+            return Ok(all);
+        };
+        let mut written = WrittenRows::none(&relation);
+        if relation.key.is_empty() {
+            return Ok(written);
+        }
+        if !self.recent_writes().is_watched() || after.bytes() > before.bytes() + SEARCHED_BYTES_MAX
+        {
+            return Ok(all);
+        }
+        let rows = |files| self.with(url, |known| known.snapshot_with(files, Timestamp::MAX));
+        let (before, after) = (rows(before)?, rows(Arc::clone(after))?);
+        let (table, context) = (self.table(url)?, self.context.clone());
+        let search = async move {
+            let (Difference::Changes(parts) | Difference::Upserts(parts)) =
+                table.difference(&before, &after).boxed().await?;
+            for part in parts {
+                let mut batches = part.read(&relation.schema, &context);
+                while let Some(batch) = batches.try_next().await? {
+                    written.add(&relation, batch.rows());
+                }
+            }
+            Ok(written)
+        };
+        Ok(on_thread(search).await.unwrap_or(all))
     }
 
     /// Returns how a relation changes with these files, or `None` if that is not known or not needed.

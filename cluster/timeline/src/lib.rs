@@ -9,6 +9,7 @@
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
+//! - `written`: the rows that have been written while transactions are open, without I/O
 //! - `keyed`: the keyed store, a cache of rows
 //! - `log`: stores records and states
 //! - `state`: what the records add up to, without I/O
@@ -36,6 +37,7 @@ mod tests;
 mod timeline;
 mod views;
 mod write;
+mod written;
 
 pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 
@@ -50,3 +52,4 @@ pub use self::succession::HeldView;
 pub use self::timeline::Timeline;
 pub use self::views::{ViewCommit, ViewJob};
 pub use self::write::{Access, Locks, Write};
+pub use self::written::{RecentWrites, WriteMark, WriteWatch, WrittenRows};

@@ -24,6 +24,7 @@ use crate::log::{FORMAT, Log, Refusal, encode, superseded};
 use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
 use crate::state::State;
 use crate::state::record::{Entry, Record};
+use crate::written::RecentWrites;
 
 /// A record takes no more writes once it has this many bytes of rows.
 const RECORD_BYTES: u64 = 4 << 20;
@@ -38,6 +39,7 @@ pub struct Timeline {
     pub(crate) term: u64,
     pub(crate) keyed: KeyedStore,
     pub(crate) file_followers: Arc<FileFollowers>,
+    recent_writes: RecentWrites,
     started: Instant,
     shared: Mutex<Shared>,
     /// Holds at most one commit for each statement and each view, because they wait for it.
@@ -114,6 +116,7 @@ impl Timeline {
             term,
             keyed: KeyedStore::default(),
             file_followers: Arc::clone(file_followers),
+            recent_writes: RecentWrites::default(),
             started: context.clock.instant(),
             shared: Mutex::new(Shared {
                 state: State::new(summary),
@@ -157,6 +160,11 @@ impl Timeline {
     /// Returns a timestamp that is later than every write and read under earlier leaders.
     pub fn opened(&self) -> Timestamp {
         self.shared().state.opened
+    }
+
+    /// Returns the writes with which open transactions may conflict.
+    pub fn recent_writes(&self) -> &RecentWrites {
+        &self.recent_writes
     }
 
     /// Returns the time since it was opened.

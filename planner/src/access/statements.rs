@@ -16,6 +16,7 @@ use crate::statement::{
     PipelineCommand, Replacement, Show, Statement, TableCommand, TableName, Verb, ViewCommand,
     Write,
 };
+use crate::transaction::{LockMode, TransactionCommand};
 use crate::user::{Role, UserCommand};
 
 impl Rights<'_> {
@@ -66,6 +67,9 @@ impl Rights<'_> {
                 Err(self.holder.lacking("needs the role reader to see jobs"))
             }
             Statement::Show(what) => check_show(*what),
+            Statement::Transaction(TransactionCommand::Lock(lock)) => {
+                lock.tables.iter().try_for_each(|table| self.check_lock(table, lock.mode))
+            }
             Statement::Reset(_)
             | Statement::Use
             | Statement::Transaction(_)
@@ -173,6 +177,21 @@ impl Rights<'_> {
         check_tables(filter)?;
         check_tables(locked)?;
         check_tables(returning)
+    }
+
+    /// Checks that the user has one of the privileges that allow a lock in PostgreSQL.
+    fn check_lock(self, table: &Ident, mode: LockMode) -> Checked {
+        let others = [
+            (mode == LockMode::AccessShare).then_some(Privilege::Select),
+            (mode <= LockMode::RowExclusive).then_some(Privilege::Insert),
+            Some(Privilege::Delete),
+            Some(Privilege::Truncate),
+        ];
+        let is_held = |privilege: &Privilege| {
+            self.check_relation(table, |name| self.holder.check(name, *privilege)).is_ok()
+        };
+        let held = others.into_iter().flatten().find(is_held);
+        self.check_privilege(table, held.unwrap_or(Privilege::Update))
     }
 
     fn check_table_command(self, command: &TableCommand) -> Checked {

@@ -5,7 +5,20 @@ use sqlparser::tokenizer::Token;
 use super::StatementParser;
 use super::tokens::is_word;
 use crate::error::SqlError;
-use crate::transaction::{Isolation, Modes, TransactionCommand, TransactionStep};
+use crate::transaction::{
+    Isolation, LockMode, LockTables, Modes, TransactionCommand, TransactionStep,
+};
+
+const LOCK_MODES: [(&str, LockMode); 8] = [
+    ("ACCESS SHARE", LockMode::AccessShare),
+    ("ROW SHARE", LockMode::RowShare),
+    ("ROW EXCLUSIVE", LockMode::RowExclusive),
+    ("SHARE UPDATE EXCLUSIVE", LockMode::ShareUpdateExclusive),
+    ("SHARE", LockMode::Share),
+    ("SHARE ROW EXCLUSIVE", LockMode::ShareRowExclusive),
+    ("EXCLUSIVE", LockMode::Exclusive),
+    ("ACCESS EXCLUSIVE", LockMode::AccessExclusive),
+];
 
 impl StatementParser<'_> {
     /// Parses the rest of a statement with this first word, if it controls transactions.
@@ -30,6 +43,7 @@ impl StatementParser<'_> {
                     .try_for_each(|it| self.expect(it))?;
                 return self.parse_modes().map(TransactionCommand::SetDefaults).map(Some);
             }
+            "LOCK" => return self.parse_lock().map(Some),
             "COMMIT" | "END" => {
                 self.skip_noise_word();
                 TransactionStep::Commit
@@ -50,6 +64,34 @@ impl StatementParser<'_> {
             return Err(self.refusal("AND CHAIN", "start the next transaction with BEGIN"));
         }
         Ok(Some(TransactionCommand::Step(step)))
+    }
+
+    /// Parses `[TABLE] [ONLY] name [*], … [IN mode MODE] [NOWAIT]`.
+    fn parse_lock(&mut self) -> Result<TransactionCommand, SqlError> {
+        self.accept("TABLE");
+        let mut tables = Vec::new();
+        while tables.is_empty() || self.parser.consume_token(&Token::Comma) {
+            // No table inherits from another, so ONLY and * make no difference.
+            self.accept("ONLY");
+            tables.push(self.parse_name()?);
+            let _ = self.parser.consume_token(&Token::Mul);
+        }
+        let mut mode = LockMode::AccessExclusive;
+        if self.accept("IN") {
+            mode = self.parse_lock_mode()?;
+        }
+        Ok(TransactionCommand::Lock(LockTables { tables, mode, waits: !self.accept("NOWAIT") }))
+    }
+
+    fn parse_lock_mode(&mut self) -> Result<LockMode, SqlError> {
+        for (name, mode) in LOCK_MODES {
+            let words = || name.split(' ').chain(["MODE"]);
+            let is_next = |(index, word)| is_word(self.parser.peek_nth_token_ref(index), word);
+            if words().enumerate().all(is_next) {
+                return words().try_for_each(|word| self.expect(word)).map(|()| mode);
+            }
+        }
+        Ok(self.parser.expected("a lock mode, such as EXCLUSIVE MODE", self.parser.peek_token())?)
     }
 
     fn skip_noise_word(&mut self) {

@@ -129,10 +129,14 @@ impl Planner {
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
+            let is_implicit = script.variables.contains_key(transaction::IMPLICIT_VARIABLE);
             run.set_user(&script.variables);
             for (statement, (has_bare_decimal, qualified)) in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
+                // EXPLAIN shows the plan that a statement has by itself.
+                run.is_implicit =
+                    is_implicit && !matches!(statement.statement, Statement::Explain(_));
                 begin(run.timeout_of(&statement.statement));
                 for message in advice::warnings(statement, *has_bare_decimal, &run.session.settings)
                 {
@@ -220,6 +224,8 @@ struct ScriptPlanner<'a> {
     is_named: bool,
     /// Whether an INSERT is a job if it can be one, because EXPLAIN ANALYZE measures it.
     needs_jobs: bool,
+    /// Whether the script is part of an implicit transaction.
+    is_implicit: bool,
     /// The stored definitions of the views that the script builds, by their ids.
     unbuilt: BTreeMap<String, Arc<TableDefinition>>,
     /// The views that the script replaces, as they are stored, by the ids of their last drafts.
@@ -238,6 +244,7 @@ impl<'a> ScriptPlanner<'a> {
             rebuilds: Vec::new(),
             is_named: false,
             needs_jobs: false,
+            is_implicit: false,
             unbuilt: BTreeMap::new(),
             replaced: BTreeMap::new(),
             session,
@@ -263,7 +270,7 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
-        self.check_allowed(&parsed.statement, parsed.span)?;
+        self.check_allowed(parsed)?;
         let replaced = self.replaced_directory(&parsed.statement);
         let checks_itself = match &parsed.statement {
             Statement::Query(_) | Statement::Materialized(_) | Statement::Catalog(_) => true,

@@ -16,8 +16,7 @@ use crate::query::{self, BoundInsert, BoundWrite};
 use crate::resolve::{resolve_query, resolve_result};
 use crate::script::{CreatedTable, Step};
 use crate::statement::{
-    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption, Verb,
-    Write,
+    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
 };
 
 impl ScriptPlanner<'_> {
@@ -36,9 +35,9 @@ impl ScriptPlanner<'_> {
             }
             TableCommand::Alter(table, alteration) => self.alter(table, alteration),
             TableCommand::Maintain(table, MaintenanceClause::Truncate)
-                if self.session.settings.is_in_transaction() =>
+                if self.is_in_transaction() =>
             {
-                self.write(&Write::new(Verb::Delete, table.name.clone()), span)
+                self.truncate_in_transaction(&table.name, span)
             }
             TableCommand::Comment { relation, column, text } => {
                 let relation = self.relation(relation)?.clone();

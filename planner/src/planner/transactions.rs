@@ -6,14 +6,15 @@ use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::query;
+use crate::query::{self, BoundWrite};
 use crate::script::Step;
 use crate::settings::TimelineUse;
 use crate::statement::{
-    CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, PipelineCommand,
-    SecretCommand, SourceCommand, Statement, TableCommand, ViewCommand,
+    CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, ParsedStatement,
+    PipelineCommand, SecretCommand, SourceCommand, Statement, TableCommand, Verb, ViewCommand,
+    Write,
 };
-use crate::transaction::{Modes, TransactionCommand, TransactionStep};
+use crate::transaction::{LockMode, LockTables, Modes, TransactionCommand, TransactionStep};
 use crate::user::UserCommand;
 
 const OUTSIDE: &str = "run it outside a transaction; in a driver, turn on autocommit";
@@ -84,15 +85,62 @@ impl<'a> Effect<'a> {
     }
 }
 
+/// Returns whether a statement needs the rows of earlier statements to be committed.
+fn needs_committed_rows(statement: &Statement) -> bool {
+    match statement {
+        Statement::CreateView(_) => true,
+        Statement::Materialized(command) => !matches!(
+            **command,
+            ViewCommand::Show
+                | ViewCommand::Index(_)
+                | ViewCommand::Drop { .. }
+                | ViewCommand::DropWithDependents(_)
+        ),
+        Statement::Table(command) if let TableCommand::Maintain(_, clause) = &**command => {
+            !matches!(clause, MaintenanceClause::Truncate)
+        }
+        _ => false,
+    }
+}
+
 impl ScriptPlanner<'_> {
+    /// Returns whether the statement is part of a transaction, explicit or implicit.
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.is_implicit || self.session.settings.is_in_transaction()
+    }
+
+    /// Refuses a statement that must first commit the implicit transaction.
+    fn check_implicit(&self, parsed: &ParsedStatement) -> Result<(), SqlError> {
+        let settings = &self.session.settings;
+        let commits_first = match Effect::of(&parsed.statement) {
+            // A temporal join needs the rows of each statement, and a named INSERT is a job.
+            Effect::Rows(names) => {
+                let mut tables = names.iter().filter_map(|name| self.session.table(&name.value));
+                tables.any(|table| table.has_versions()) || settings.job_name().is_some()
+            }
+            // The script of a COPY repeats the temporary views of its session.
+            _ if settings.timeline() != TimelineUse::Writes => false,
+            _ => parsed.as_of.is_some() || needs_committed_rows(&parsed.statement),
+        };
+        if commits_first {
+            let message = "this statement is not supported in an implicit transaction";
+            return Err(unsupported(parsed.span, message));
+        }
+        Ok(())
+    }
+
     /// Refuses a statement that read-only mode or the open transaction does not allow.
-    pub(super) fn check_allowed(&self, statement: &Statement, span: Span) -> Result<(), SqlError> {
+    pub(super) fn check_allowed(&self, parsed: &ParsedStatement) -> Result<(), SqlError> {
+        if self.is_implicit {
+            self.check_implicit(parsed)?;
+        }
+        let (statement, span) = (&parsed.statement, parsed.span);
         let (effect, settings) = (Effect::of(statement), &self.session.settings);
         if !matches!(effect, Effect::None) && settings.is_read_only() {
             let message = "cannot run this statement in a read-only transaction";
             return Err(SqlError::at(SqlErrorCode::ReadOnly, span, message));
         }
-        let (Effect::Rows(names), true) = (effect, settings.is_in_transaction()) else {
+        let (Effect::Rows(names), true) = (effect, self.is_in_transaction()) else {
             return Ok(());
         };
         let [name] = names[..] else {
@@ -129,7 +177,7 @@ impl ScriptPlanner<'_> {
         command: &TransactionCommand,
         span: Span,
     ) -> Result<(), SqlErrors> {
-        use TransactionCommand::{Begin, SetDefaults, SetModes};
+        use TransactionCommand::{Begin, Lock, SetDefaults, SetModes};
         let open = self.session.settings.transaction();
         if open.is_none() && !self.session.settings.is_postgres() {
             let help = "SET 'table.sql-dialect' = 'postgres' enables them; BEGIN STATEMENT SET; … \
@@ -143,6 +191,7 @@ impl ScriptPlanner<'_> {
                 self.session.settings.set_default_modes(*modes);
                 Step::Done { message: "SET".to_owned() }
             }
+            (Lock(lock), _) => Step::Transaction(self.lock_tables(lock, span)?),
             (Begin(modes), None) => return self.begin(*modes, span),
             (Begin(_), Some(_)) => warning("there is already a transaction in progress"),
             (SetModes(modes), Some(open)) => {
@@ -167,6 +216,54 @@ impl ScriptPlanner<'_> {
             }
         };
         self.push(step);
+        Ok(())
+    }
+
+    fn lock_tables(
+        &self,
+        lock: &LockTables<Ident>,
+        span: Span,
+    ) -> Result<TransactionStep, SqlErrors> {
+        let mut tables = Vec::new();
+        for name in &lock.tables {
+            let relation = self.relation(name)?;
+            let table = self.session.table(&name.value).filter(|table| query::is_writable(table));
+            match table.and_then(|table| table.managed()) {
+                _ if lock.mode == LockMode::AccessShare => {}
+                Some(table) => tables.push(table),
+                None => {
+                    let message = format!("LOCK TABLE is not supported on '{}'", relation.name());
+                    let help =
+                        "it applies to tables that were created without a connector and a path";
+                    return Err(unsupported(name.span, message).with_help(help).into());
+                }
+            }
+        }
+        if !self.is_in_transaction() {
+            let message = "LOCK TABLE can only be used in a transaction";
+            let error = SqlError::at(SqlErrorCode::NoTransaction, span, message);
+            return Err(error.with_help("run BEGIN first").into());
+        }
+        Ok(TransactionStep::Lock(LockTables { tables, mode: lock.mode, waits: lock.waits }))
+    }
+
+    /// Plans TRUNCATE as a lock of the table and a DELETE of its rows.
+    pub(super) fn truncate_in_transaction(
+        &mut self,
+        name: &Ident,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        let delete = Write::new(Verb::Delete, name.clone());
+        let table = query::written_table(self.context(), &delete)?;
+        if let Some(table) = table.managed() {
+            self.push(Step::Transaction(TransactionStep::Truncate(table)));
+        }
+        if !self.is_implicit {
+            return self.write(&delete, span);
+        }
+        // As after a TRUNCATE that runs by itself, the table stays append-only, and its views are rebuilt.
+        let bound = BoundWrite::bind(self.context(), &delete, &table)?;
+        self.push_write(bound);
         Ok(())
     }
 

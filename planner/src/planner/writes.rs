@@ -65,6 +65,13 @@ impl ScriptPlanner<'_> {
     /// Returns `None` if INSERTs are a job.
     pub(super) fn bind_write(&self, inserts: &[Insert]) -> Result<Option<BoundWrite>, SqlErrors> {
         let Some((insert, table)) = self.only_insert(inserts) else { return Ok(None) };
+        // An implicit transaction keeps the plan that the statement has by itself, if that is no job.
+        if self.is_implicit
+            && table.enforced_feature().is_none()
+            && let Some(bound) = BoundWrite::without_job(self.context(), insert, table)
+        {
+            return Ok(Some(bound));
+        }
         if self.must_write(inserts) {
             return BoundWrite::bind(self.context(), &Write::of_insert(insert), table).map(Some);
         }
@@ -92,7 +99,7 @@ impl ScriptPlanner<'_> {
     fn must_write(&self, inserts: &[Insert]) -> bool {
         self.only_insert(inserts).is_some_and(|(_, table)| {
             table.enforced_feature().is_some()
-                || self.session.settings.is_in_transaction() && query::is_writable(table)
+                || self.is_in_transaction() && query::is_writable(table)
         })
     }
 

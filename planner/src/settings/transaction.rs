@@ -1,6 +1,6 @@
 //! The open transaction, and the settings of transactions.
 
-use super::keys::{ISOLATION, LOCK_TIMEOUT, READ_ONLY, TRANSACTION_IDLE_TIMEOUT, TRANSACTION_SIZE};
+use super::keys::transaction::{IDLE_TIMEOUT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, SIZE_LIMIT};
 use super::{Settings, parse_memory};
 use crate::transaction::{Isolation, Modes, SETTING, Transaction, TransactionLimits};
 
@@ -24,18 +24,19 @@ impl Settings {
 
     /// Returns a transaction with the session's default modes.
     pub(crate) fn new_transaction(&self, id: String) -> Transaction {
-        let isolation = Isolation::named(self.value(ISOLATION)).unwrap_or(Isolation::ReadCommitted);
+        let isolation =
+            Isolation::named(self.value(ISOLATION.name)).unwrap_or(Isolation::ReadCommitted);
         Transaction { id, isolation, is_read_only: self.is_read_only() }
     }
 
     pub(crate) fn set_default_modes(&mut self, Modes { isolation, is_read_only }: Modes) {
-        self.values.extend(isolation.map(|level| (ISOLATION, level.name().to_owned())));
-        self.values.extend(is_read_only.map(|value| (READ_ONLY, value.to_string())));
+        self.values.extend(isolation.map(|level| (ISOLATION.name, level.name().to_owned())));
+        self.values.extend(is_read_only.map(|value| (READ_ONLY.name, value.to_string())));
     }
 
     /// Returns whether statements must not change anything.
     pub(crate) fn is_read_only(&self) -> bool {
-        let by_default = || self.value(READ_ONLY).eq_ignore_ascii_case("true");
+        let by_default = || self.value(READ_ONLY.name).eq_ignore_ascii_case("true");
         self.transaction().map_or_else(by_default, |open| open.is_read_only)
     }
 
@@ -43,9 +44,9 @@ impl Settings {
     #[doc(hidden)]
     pub fn transaction_limits(&self) -> TransactionLimits {
         TransactionLimits {
-            idle_timeout: self.duration(TRANSACTION_IDLE_TIMEOUT),
-            lock_timeout: self.duration(LOCK_TIMEOUT),
-            bytes_max: parse_memory(self.value(TRANSACTION_SIZE)).unwrap_or(u64::MAX) as usize,
+            idle_timeout: self.duration(IDLE_TIMEOUT.name),
+            lock_timeout: self.duration(LOCK_TIMEOUT.name),
+            bytes_max: parse_memory(self.value(SIZE_LIMIT.name)).unwrap_or(u64::MAX) as usize,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The state of one client, and the commands that change it.
 
+mod implicit;
 mod notices;
 mod transaction;
 
@@ -20,6 +21,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use tokio::sync::OwnedSemaphorePermit;
 
+pub(super) use self::implicit::Following;
 use self::notices::Notices;
 use self::transaction::Block;
 use super::catalog;
@@ -145,8 +147,14 @@ impl Client {
     }
 
     /// Runs a command up to its first row, or to its end if it returns none.
-    pub(super) async fn start(&mut self, command: &Command, values: &[Value]) -> Result<Started> {
+    pub(super) async fn start(
+        &mut self,
+        command: &Command,
+        values: &[Value],
+        following: Following<'_>,
+    ) -> Result<Started> {
         self.check_not_aborted(command)?;
+        self.prepare_implicit(command, following).await?;
         self.notices.about_command(command, &self.session, &mut self.out)?;
         let tag = match command {
             Command::Empty => return Ok(Started::Empty),
@@ -415,7 +423,7 @@ fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
             format!("SELECT {rows_written}")
         }
         ("REFRESH", Some(kind)) if is_postgres => format!("REFRESH {kind}"),
-        ("TRUNCATE", _) => "TRUNCATE TABLE".to_owned(),
+        (verb @ ("TRUNCATE" | "LOCK"), _) => format!("{verb} TABLE"),
         (verb @ ("CREATE" | "DROP" | "ALTER" | "STOP"), Some(kind)) => format!("{verb} {kind}"),
         (verb, _) => verb.to_owned(),
     }

@@ -45,8 +45,9 @@ impl Client {
         }
     }
 
-    /// Aborts a real transaction after an error.
-    pub(crate) fn fail(&mut self) {
+    /// Aborts a real transaction after an error, and rolls back an implicit one.
+    pub(crate) async fn fail(&mut self) {
+        self.roll_back_implicit().await;
         self.block.is_aborted = self.session.transaction().is_some();
     }
 
@@ -83,6 +84,9 @@ impl Client {
                 Err(error) => Err(error),
             };
         }
+        if self.session.transaction().is_some() {
+            self.session.forget_implicit();
+        }
         if matches!(control, Control::Commit | Control::Rollback) {
             self.session.abandon_transaction();
             self.end_block(control == Control::Commit && outcome.is_ok()).await?;
@@ -93,7 +97,18 @@ impl Client {
 
     async fn end_block(&mut self, is_committed: bool) -> Result<()> {
         self.close_cursors_of_transaction();
-        let (changed, mut kept) = (std::mem::take(&mut self.block).changed, Vec::new());
+        self.block = Block { changed: std::mem::take(&mut self.block.changed), ..Block::default() };
+        self.restore_settings(is_committed).await
+    }
+
+    /// Makes the changes of settings permanent.
+    pub(super) fn keep_settings(&mut self) {
+        self.block.changed.clear();
+    }
+
+    /// Undoes the changes of settings that do not outlast their transaction.
+    pub(super) async fn restore_settings(&mut self, is_committed: bool) -> Result<()> {
+        let (changed, mut kept) = (std::mem::take(&mut self.block.changed), Vec::new());
         for Changed { name, before, is_local } in changed.into_iter().rev() {
             if is_committed && !is_local {
                 kept.push(name);
@@ -132,7 +147,7 @@ impl Client {
         value: Option<&str>,
         is_local: bool,
     ) -> Result<()> {
-        if self.session.transaction().is_some() {
+        if self.session.transaction().is_some() || (!is_local && self.has_implicit_transactions()) {
             let before = self.settings.explicit(&self.session, name);
             self.block.changed.push(Changed { name, before, is_local });
         } else if is_local && self.session.is_postgres() && !self.block.is_imitated {

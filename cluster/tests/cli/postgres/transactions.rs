@@ -17,7 +17,7 @@ const ACCOUNTS: &str =
     CREATE TABLE log (id int, amount int)";
 const BALANCES: &str = "SELECT balance FROM accounts ORDER BY id";
 
-async fn bank() -> (Cluster, Raw, Raw) {
+pub(super) async fn bank() -> (Cluster, Raw, Raw) {
     let server = start_postgres().await;
     let (mut first, second) = (server.raw().await, server.raw().await);
     first.rows(ACCOUNTS).await;
@@ -25,7 +25,7 @@ async fn bank() -> (Cluster, Raw, Raw) {
 }
 
 /// Starts a statement, which must not answer while another transaction stays open.
-async fn start_waiting(raw: &mut Raw, sql: &str) {
+pub(super) async fn start_waiting(raw: &mut Raw, sql: &str) {
     raw.start(sql).await;
     let replies = tokio::time::timeout(Duration::from_millis(300), raw.replies()).await;
     assert!(replies.is_err(), "{sql}: {replies:?}");

@@ -83,6 +83,8 @@ async fn each_write_needs_its_privilege_also_with_a_kept_plan() {
             ("DELETE, SELECT", "DELETE FROM notes WHERE id = 2"),
             ("INSERT, UPDATE, SELECT", upsert),
             ("TRUNCATE", "TRUNCATE notes"),
+            ("DELETE", "SET 'table.sql-dialect' = 'postgres'; LOCK TABLE notes"),
+            ("INSERT", "SELECT 1; LOCK TABLE notes IN ROW EXCLUSIVE MODE"),
         ] {
             denied(&client, user, &[sql]).await;
             rows(&ada, &format!("GRANT {privileges} ON notes TO {user}")).await;

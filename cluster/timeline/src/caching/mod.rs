@@ -17,6 +17,7 @@ mod update;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::compute::filter_record_batch;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use rainstorm_base::sync::lock;
@@ -27,6 +28,7 @@ use rainstorm_engine::connector::timeline::Definition;
 
 pub use self::lookup::Probe;
 pub use self::overlay::with_uncommitted;
+use crate::keyed::values::{conform, failed};
 use crate::keyed::{Entry, PinnedRows, Status};
 use crate::timeline::{Timeline, on_thread};
 
@@ -49,7 +51,15 @@ impl Timeline {
             Some(mask) => Ok(Batch::insert(rows).filter(&mask)?.into_parts().0),
             None => Ok(rows),
         });
-        Some(stream::iter(batches).boxed())
+        let Some(overlay) = self.overlay(snapshot, relation, None).await.ok()? else {
+            return Some(stream::iter(batches).boxed());
+        };
+        let uncommitted = overlay.rows.clone();
+        let kept = batches.map(move |rows| {
+            let rows = conform(&rows?, &overlay.rows.schema())?;
+            filter_record_batch(&rows, &overlay.keeps(&rows)?).map_err(failed)
+        });
+        Some(stream::iter(kept.chain([Ok(uncommitted)])).boxed())
     }
 
     /// Returns the rows of a snapshot from the store, with any index that the reader needs. Returns

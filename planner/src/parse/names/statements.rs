@@ -9,6 +9,7 @@ use crate::statement::{
     Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,
     TableName, Verb, ViewCommand, Write,
 };
+use crate::transaction::TransactionCommand;
 
 /// Visits the names in a statement, as [`each_table`] does in a query.
 pub(crate) fn each_name(statement: &mut Statement, visit: Visit<'_>) {
@@ -26,6 +27,9 @@ pub(crate) fn each_name(statement: &mut Statement, visit: Visit<'_>) {
         Statement::Table(command) => of_table_command(command, visit),
         Statement::Materialized(command) => of_view_command(command, visit),
         Statement::Catalog(command) => of_catalog_command(command, visit),
+        Statement::Transaction(TransactionCommand::Lock(lock)) => {
+            lock.tables.iter_mut().for_each(|name| visit(name, Place::Existing));
+        }
         Statement::Set { .. }
         | Statement::Reset(_)
         | Statement::Show(_)

@@ -1,5 +1,7 @@
 //! The declaration of every setting: its key, type, default and description.
 
+pub(super) mod transaction;
+
 /// The declaration of a setting. An empty default means that it is unset.
 pub(super) struct Key {
     pub(super) name: &'static str,
@@ -72,11 +74,6 @@ pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
-pub(super) const TRANSACTION_IDLE_TIMEOUT: &str = "transaction.idle-timeout";
-pub(super) const ISOLATION: &str = "transaction.isolation";
-pub(super) const LOCK_TIMEOUT: &str = "transaction.lock-timeout";
-pub(super) const READ_ONLY: &str = "transaction.read-only";
-pub(super) const TRANSACTION_SIZE: &str = "transaction.size-limit";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
 pub(super) const KEYS: &[Key] = &[
@@ -454,36 +451,12 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::OneOf(&["default", "flink", "postgres"]),
         description: "the meaning of SQL where Flink and PostgreSQL differ",
     },
-    Key {
-        name: TRANSACTION_IDLE_TIMEOUT,
-        default: "10 min",
-        kind: Kind::Duration,
-        description: "a transaction that runs no statement for this long is rolled back; 0: never",
-    },
-    Key {
-        name: ISOLATION,
-        default: "read committed",
-        kind: Kind::OneOf(&["read committed", "repeatable read"]),
-        description: "isolation level of a transaction that names none",
-    },
-    Key {
-        name: LOCK_TIMEOUT,
-        default: "0 ms",
-        kind: Kind::Duration,
-        description: "maximum wait for a row that a transaction has locked; 0: no limit",
-    },
-    Key {
-        name: READ_ONLY,
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "refuse changes, except in a transaction that is READ WRITE",
-    },
-    Key {
-        name: TRANSACTION_SIZE,
-        default: "256 mb",
-        kind: Kind::Memory,
-        description: "memory for the uncommitted changes and the locks of a transaction",
-    },
+    transaction::IDLE_TIMEOUT,
+    transaction::IMPLICIT,
+    transaction::ISOLATION,
+    transaction::LOCK_TIMEOUT,
+    transaction::READ_ONLY,
+    transaction::SIZE_LIMIT,
 ];
 
 /// The values that stand for "unset" in Flink, each with its key. They restore the default.

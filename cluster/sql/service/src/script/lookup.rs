@@ -24,6 +24,7 @@ use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::lookup::{AccessPath, KeyValue, Lookup, Shape};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::settings::ReadSettings;
+use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
 use rainstorm_planner::user::{USER, User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
@@ -32,6 +33,7 @@ use rainstorm_timeline::{Probe, Timeline};
 use super::Scripts;
 use super::basis::Basis;
 use super::reading::Reader;
+use super::transaction::state::Transaction;
 use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::key_order::sorted_if_few;
@@ -89,13 +91,25 @@ impl Scripts {
         };
         let Some(plan) = plan else { return Ok(false) };
         let floor = self.floors.of(request);
+        let implicit = request.variables.get(IMPLICIT_VARIABLE);
+        let transaction = implicit.map(|id| self.implicit_transaction(id)).transpose()?;
+        if let Some(transaction) = &transaction {
+            if plan.path.view.is_some() {
+                let _turn = transaction.turn.lock().await;
+                self.commit_implicit(transaction, &floor).await?;
+            } else if !lookup.values.is_empty() && transaction.has_changed(plan.path.relation.url())
+            {
+                return Ok(false);
+            }
+        }
         if lookup.values.is_empty() {
             let user = self.planner.users.sender_of(request).await?;
             let _permit = self.statements.queries.admit(user.as_ref())?;
             let user = user.as_ref().map(User::name);
             let (state, rows_out) = (JobState::Running, &AtomicU64::new(0));
             let listing = Listing { name: None, user, state, delay: LISTING_DELAY, rows_out };
-            let work = Box::pin(self.send_all(&plan, floor, rows_out, events));
+            let work =
+                Box::pin(self.send_all(&plan, transaction.as_deref(), floor, rows_out, events));
             let work = self.statements.with_timeout(plan.timeout, work);
             return self.statements.supervise(listing, events, work).await;
         }
@@ -114,12 +128,16 @@ impl Scripts {
     async fn send_all(
         &self,
         plan: &LookupPlan,
+        transaction: Option<&Transaction>,
         floor: Floor,
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<bool, Stop> {
         let AccessPath { relation, columns, .. } = &plan.path;
-        let (snapshot, warnings) = self.snapshot_for(plan, floor).await?;
+        let (mut snapshot, warnings) = self.snapshot_for(plan, floor).await?;
+        if let Some(transaction) = transaction {
+            snapshot = transaction.with_own_changes(snapshot);
+        }
         let Some(rows) = plan.timeline.cached_rows(&snapshot, relation).await else {
             return Ok(false);
         };

@@ -77,6 +77,7 @@ use self::location::Location;
 use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
 use self::reading::Reader;
+use self::transaction::implicit::ImplicitControl;
 use self::transaction::{Current, Transactions};
 use self::views::Views;
 use self::views::warnings::ViewWarnings;
@@ -133,9 +134,13 @@ impl Scripts {
         events: Events,
     ) {
         let identity = request.variables.get(USER).cloned();
-        let ended = match self.answer_unplanned(&request, &events).boxed().await.transpose() {
-            None => Arc::clone(&self).run(request, resumed, &events).await,
-            Some(answered) => answered,
+        let ended = if let Some(control) = ImplicitControl::of(&request) {
+            self.control_implicit(control, &request, &events).boxed().await
+        } else {
+            match self.answer_unplanned(&request, &events).boxed().await.transpose() {
+                None => Arc::clone(&self).run(request, resumed, &events).await,
+                Some(answered) => answered,
+            }
         };
         let last = match ended {
             Ok(Timestamp(timestamp)) => Event::Finished(Finished { timestamp }),
@@ -166,10 +171,10 @@ impl Scripts {
             request.variables.remove(RUN_ID);
         }
         tables::identify_run(&mut request);
-        let (current, name) =
-            (self.enter_transaction(&request), resumed.as_ref().map(|it| &*it.name));
-        let planned =
-            self.plan(&request, name, &current, events).await.inspect_err(|_| current.fail())?;
+        let mut current = self.enter_transaction(&request);
+        let name = resumed.as_ref().map(|resumed| &*resumed.name);
+        let planned = self.plan(&mut request, name, &mut current, events).await;
+        let planned = planned.inspect_err(|_| current.fail())?;
         let mut script = ScriptRun::new(self, &request, &planned, current)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();

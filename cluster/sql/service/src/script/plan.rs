@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use rainstorm_jobs::JobState;
 use rainstorm_planner::script::Step;
+use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
@@ -19,11 +20,13 @@ use crate::statements::{LISTING_DELAY, Listing};
 impl Scripts {
     /// Plans a script and keeps what it defines. A client's script counts towards the limit and can
     /// be cancelled while it is planned; a script that is `resumed` from an earlier master cannot.
+    ///
+    /// A script that cannot be part of its implicit transaction commits and leaves that transaction.
     pub(super) async fn plan(
         self: &Arc<Self>,
-        request: &ExecuteRequest,
+        request: &mut ExecuteRequest,
         resumed: Option<&str>,
-        transaction: &Current,
+        transaction: &mut Current,
         events: &Events,
     ) -> Result<Planned, Stop> {
         let user = match resumed {
@@ -33,20 +36,34 @@ impl Scripts {
         let admit = || self.statements.plannings.admit(user.as_ref());
         let _permit = resumed.is_none().then(admit).transpose()?;
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
-        let name = given.or_else(|| request.settings.get(JOB_NAME)).map(String::as_str);
+        let name = given.or_else(|| request.settings.get(JOB_NAME)).cloned();
         let rows_out = &AtomicU64::new(0);
         let (state, delay, user) =
             (JobState::Created, LISTING_DELAY, user.as_ref().map(User::name));
-        let listing = || Listing { name, user, state, delay, rows_out };
+        let listing = || Listing { name: name.as_deref(), user, state, delay, rows_out };
+        let mut left = None;
         loop {
             let planning = Box::pin(self.planner.plan(request, resumed));
             let planned = if resumed.is_some() {
-                planning.await?
+                planning.await
             } else {
-                self.statements.supervise(listing(), events, planning).await?
+                self.statements.supervise(listing(), events, planning).await
             };
+            if let Some(implicit) = transaction.implicit()
+                && (request.detached || Box::pin(self.must_leave(&implicit, &planned)).await)
+            {
+                request.variables.remove(IMPLICIT_VARIABLE);
+                (*transaction, left) = (Current::None, Some(implicit));
+                continue;
+            }
+            let planned = planned?;
             transaction.admit(&planned.steps)?;
             self.authorize(request, &planned, resumed.is_some()).await?;
+            // A statement that has been refused so far commits nothing.
+            if let Some(implicit) = left.take() {
+                let _turn = implicit.turn.lock().await;
+                self.commit_implicit(&implicit, &self.floors.of(request)).await?;
+            }
             if let Some(wait) = self.removal_wait(&planned, transaction) {
                 let timeout = planned.timeouts.first().copied().flatten();
                 let wait = self.statements.with_timeout(timeout, Box::pin(wait));

@@ -13,6 +13,7 @@ use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::statement::SecretCommand;
+use rainstorm_planner::transaction::LockMode;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
@@ -86,7 +87,10 @@ impl ScriptRun {
                 self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
                 send(events, Event::Message(created.message)).await
             }
-            Step::Purge(purge) => self.scripts.purge(&purge, events).boxed().await,
+            Step::Purge(purge) => {
+                self.transaction().inspect(|transaction| transaction.forget(&purge.directory));
+                self.scripts.purge(&purge, events).boxed().await
+            }
             Step::View(step) if step.is_implied => {
                 self.waiting(timeout, events, self.await_rebuild(&step, events).boxed()).await
             }
@@ -125,13 +129,30 @@ impl ScriptRun {
                 Ok(())
             }
             Step::Flush => self.waiting(timeout, events, self.flush(events).boxed()).await,
-            Step::Transaction(step) => self.transaction_step(step, events).boxed().await,
-            Step::Job(plan) => {
-                let _permit = (!is_durable(&plan)).then(|| self.admit_query(&plan)).transpose()?;
-                let job = Box::pin(self.job(number, *plan, zone, events));
-                self.scripts.statements.with_timeout(timeout, job).await
-            }
+            Step::Transaction(step) => self.transaction_step(step, timeout, events).boxed().await,
+            Step::Job(plan) => self.job_step(number, *plan, timeout, zone, events).boxed().await,
         }
+    }
+
+    async fn job_step(
+        &self,
+        number: usize,
+        plan: JobPlan,
+        timeout: Option<Duration>,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let _permit = (!is_durable(&plan)).then(|| self.admit_query(&plan)).transpose()?;
+        // A job that can be restored may outlive its statement and its leader, and so takes no locks.
+        let _locks = if is_durable(&plan) && plan.bounded && !self.named && !self.detached {
+            let sinks = plan.graph.stages.iter().filter_map(|stage| stage.sink.as_ref()).collect();
+            let locking = self.lock_sinks(sinks, LockMode::RowExclusive).boxed();
+            Some(self.waiting(timeout, events, locking).await?)
+        } else {
+            None
+        };
+        let job = Box::pin(self.job(number, plan, zone, events));
+        self.scripts.statements.with_timeout(timeout, job).await
     }
 
     async fn show_members(&self, events: &Events) -> Result<(), Stop> {

@@ -11,6 +11,7 @@ use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
+use rainstorm_planner::transaction::LockMode;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_sdfs::using_reserve;
@@ -92,6 +93,9 @@ impl ScriptRun {
         let _permit = statements.queries.admit(self.user.as_ref())?;
         let frees_space =
             matches!(operation, Maintenance::Truncate | Maintenance::DropPartitions { .. });
+        let emptied = Vec::from_iter(frees_space.then_some(table));
+        let locking = Box::pin(self.lock_sinks(emptied, LockMode::AccessExclusive));
+        let _locks = self.waiting(timeout, events, locking).await?;
         let is_urgent = frees_space && self.is_on_full_disk(table).await;
         let table = if is_urgent { &without_grace_period(table) } else { table };
         let sink = self.scripts.runner.timeline().sink(table, &self.scripts.node.connectors)?;

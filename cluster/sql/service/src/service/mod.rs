@@ -4,6 +4,7 @@
 //! session, so a session survives a change of leader.
 //!
 //! - `session`: prepares and executes statements
+//! - `implicit`: begins and ends the implicit transaction of a session
 //! - `rows`, [`dropped_rows`]: turn the leader's events into an answer and its warnings
 //! - `login`: gets the verifier of a user's password
 //! - `leader`: the connection to the leader
@@ -11,6 +12,7 @@
 
 pub(crate) mod dropped_rows;
 pub mod error;
+mod implicit;
 pub mod leader;
 pub mod login;
 pub mod rows;

@@ -175,7 +175,8 @@ impl Execution {
         Ok(self.ready.pop_front())
     }
 
-    async fn receive(&mut self) -> Result<()> {
+    /// Waits for the next event.
+    pub(super) async fn receive(&mut self) -> Result<()> {
         let Some(Events { stream, leader, text }) = &mut self.events else { return Ok(()) };
         let event = leader.call(stream.message()).await?;
         match event.ok_or_else(|| leader.lost("it closed the result stream".to_owned()))?.event {

@@ -16,7 +16,7 @@ use rainstorm_planner::prepared::insert::ValuesInsert;
 use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
-use rainstorm_planner::transaction::{self, Transaction};
+use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, Transaction};
 use rainstorm_planner::user::{Role, STAGED_FILE};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
@@ -54,7 +54,7 @@ const INSERT_BYTES_MAX: usize = 1 << 20;
 
 /// A session on the shared catalog. It is closed when it is dropped.
 pub struct Session {
-    leaders: Arc<Leaders>,
+    pub(super) leaders: Arc<Leaders>,
     name: String,
     /// Names its reads and writes, also those of its scripts and after it has been recreated.
     client: String,
@@ -66,6 +66,8 @@ pub struct Session {
     opened_at: Option<Leader>,
     /// The last query of literals, with its answer. Pools send one to check each connection.
     constant: Option<(String, Columns, RecordBatch)>,
+    /// The id of its implicit transaction, and the request that keeps that open.
+    pub(super) implicit: Option<(String, Execution)>,
 }
 
 impl Session {
@@ -79,6 +81,7 @@ impl Session {
             is_unsaved: false,
             opened_at: None,
             constant: None,
+            implicit: None,
         }
     }
 
@@ -129,9 +132,9 @@ impl Session {
 
     /// Closes the session on the leader. The next statement recreates it from a copy.
     fn replace(&mut self, saved: SessionState) {
-        let client = std::mem::take(&mut self.client);
+        let kept = (std::mem::take(&mut self.client), self.implicit.take());
         *self = Self::open(&self.leaders);
-        (self.client, self.saved) = (client, saved);
+        ((self.client, self.implicit), self.saved) = (kept, saved);
     }
 
     /// Returns whether its statements are in PostgreSQL's dialect.
@@ -239,7 +242,7 @@ impl Session {
         }
         let changes_session = may_change_session(statement);
         self.is_unsaved = changes_session;
-        let mut execution = start(leader.clone(), self.request(&text.text), text).await?;
+        let mut execution = start(leader.clone(), self.request_to_run(&text.text), text).await?;
         if is_constant(statement) {
             execution.finish().await?;
             let answer = execution.only_batch();
@@ -260,6 +263,7 @@ impl Session {
         statement: &StatementText,
         values: &[Value],
     ) -> Option<Result<Execution>> {
+        self.implicit.is_none().then_some(())?;
         let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
         let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
         match scripts.repeat_lookup(&self.name, &self.client, user, lookup).await {
@@ -287,7 +291,7 @@ impl Session {
         let scripts = self.local_leader().and(self.leaders.local())?;
         let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
         let floor = scripts.floors.named(&self.client);
-        match scripts.repeat_insert(&self.name, user, &floor, &insert).await {
+        match scripts.repeat_insert(&self.name, user, self.implicit_id(), &floor, &insert).await {
             Ok(inserted) => inserted.map(Execution::of_insert).map(Ok),
             Err(Stop::Failed(failed)) => Some(Err(failed.into())),
             Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
@@ -363,7 +367,7 @@ impl Session {
         ExecuteRequest {
             session: String::new(),
             settings,
-            ..self.request(&format!("{head}\n{text}"))
+            ..self.request_to_run(&format!("{head}\n{text}"))
         }
     }
 
@@ -391,9 +395,17 @@ impl Session {
         }
     }
 
+    /// Returns a request that is part of the implicit transaction, if there is one.
+    pub(super) fn request_to_run(&self, text: &str) -> ExecuteRequest {
+        let mut request = self.request(text);
+        let implicit = self.implicit_id().map(|id| (IMPLICIT_VARIABLE.to_owned(), id.to_owned()));
+        request.variables.extend(implicit);
+        request
+    }
+
     /// Waits for a leader and makes sure that it has the session. Only this call is retried, so no
     /// statement runs twice.
-    async fn leader(&mut self) -> Result<Leader> {
+    pub(super) async fn leader(&mut self) -> Result<Leader> {
         if let Some(leader) = self.local_leader() {
             return Ok(leader);
         }
@@ -458,7 +470,11 @@ impl Drop for Session {
     }
 }
 
-async fn start(leader: Leader, request: ExecuteRequest, text: BoundText) -> Result<Execution> {
+pub(super) async fn start(
+    leader: Leader,
+    request: ExecuteRequest,
+    text: BoundText,
+) -> Result<Execution> {
     let mut client =
         ClientClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let stream = leader.call(client.execute(request)).await?.into_inner();

@@ -1,49 +1,170 @@
-//! The locks that transactions hold on rows until they end, and the detection of deadlocks.
+//! The locks on rows and tables that transactions hold until they end, and the detection of deadlocks.
 //!
-//! A statement asks for its rows while it has the lock of its table, but never waits then. It gives
-//! up the table, waits for the row, and starts again. So all waits that can form a cycle are here.
+//! A statement locks its table here first. It asks for its rows while it has the timeline's lock of that
+//! table, but never waits then. It gives up the timeline's lock, waits for the row, and starts again. So
+//! all waits that can form a cycle are here.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use rainstorm_base::sync::lock;
+use rainstorm_base::time::ClockRef;
+use rainstorm_engine::hash::hash_bytes;
+use rainstorm_planner::transaction::LockMode;
 use tokio::sync::Notify;
 
-/// The memory of one lock.
-const LOCK_BYTES: usize = 48;
+use crate::events::{Stop, with_state};
+use crate::sql_state;
 
-/// The hash of a table's URL, and that of a row's key.
-pub(in crate::script) type Row = (u64, u64);
+/// The memory of one lock.
+pub(super) const LOCK_BYTES: usize = 56;
+
+/// The hash of a table's URL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(in crate::script) struct TableId(u64);
+
+impl TableId {
+    pub(in crate::script) fn of(url: &str) -> Self {
+        Self(hash_bytes(url.as_bytes()))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::script) enum Lock {
+    /// The rows whose keys have this hash.
+    Row(TableId, u64),
+    Table(TableId, LockMode),
+}
+
+impl Lock {
+    /// Returns the error of a statement that does not wait for this lock of a table any longer.
+    pub(in crate::script) fn not_available(self, table: &str, reason: &str) -> Stop {
+        let message = format!("a transaction has locked {}, and {reason}", self.object(table));
+        with_state(sql_state::LOCK_NOT_AVAILABLE, message)
+    }
+
+    fn object(self, table: &str) -> String {
+        match self {
+            Self::Row(..) => format!("a row of table '{table}'"),
+            Self::Table(..) => format!("table '{table}'"),
+        }
+    }
+}
+
 type OwnerId = u64;
 
-/// All row locks of a leader.
+/// All locks of a leader.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    table: Mutex<Table>,
-    released: Notify,
+    graph: Mutex<Graph>,
+    /// Notified when a waiter may be able to continue.
+    changed: Notify,
     last_owner: AtomicU64,
 }
 
+/// Who holds and who waits for each lock. No inner collection is empty.
 #[derive(Debug, Default)]
-struct Table {
-    /// The holder of each locked row, by table. No inner map is empty.
-    holders: HashMap<u64, HashMap<u64, OwnerId>>,
-    /// The row for which each blocked owner waits.
-    waits: HashMap<OwnerId, Row>,
+struct Graph {
+    rows: HashMap<TableId, HashMap<u64, OwnerId>>,
+    tables: HashMap<TableId, Vec<(OwnerId, LockMode)>>,
+    waits: HashMap<OwnerId, Wait>,
+    last_ticket: u64,
 }
 
-impl Table {
-    fn holder(&self, (table, key): Row) -> Option<OwnerId> {
-        self.holders.get(&table)?.get(&key).copied()
+#[derive(Debug, Clone, Copy)]
+struct Wait {
+    wanted: Lock,
+    /// Its place in the order of arrival.
+    ticket: u64,
+}
+
+impl Graph {
+    /// Returns the other owners whose locks conflict with one that `owner` wants.
+    fn holders(&self, owner: OwnerId, wanted: Lock) -> Vec<OwnerId> {
+        match wanted {
+            Lock::Row(table, key) => {
+                let holder = self.rows.get(&table).and_then(|rows| rows.get(&key));
+                holder.into_iter().copied().filter(|holder| *holder != owner).collect()
+            }
+            Lock::Table(table, mode) => (self.tables.get(&table).into_iter().flatten())
+                .filter(|(holder, held)| *holder != owner && held.conflicts_with(mode))
+                .map(|(holder, _)| *holder)
+                .collect(),
+        }
     }
 
-    /// Returns whether the holder of a row waits for `owner`, directly or through others.
-    fn leads_to(&self, row: Row, owner: OwnerId) -> bool {
-        let next = |holder: &OwnerId| self.holder(*self.waits.get(holder)?);
-        std::iter::successors(self.holder(row), next)
-            .take(self.waits.len() + 1)
-            .any(|it| it == owner)
+    /// Returns the owners that have asked for a conflicting table lock before `owner`.
+    fn queued_before(&self, owner: OwnerId, wanted: Lock) -> Vec<OwnerId> {
+        let Lock::Table(table, mode) = wanted else { return Vec::new() };
+        let ticket = self.waits.get(&owner).map_or(u64::MAX, |wait| wait.ticket);
+        let is_before = |wait: &Wait| {
+            wait.ticket < ticket
+                && matches!(wait.wanted, Lock::Table(other, asked) if other == table && asked.conflicts_with(mode))
+        };
+        self.waits.iter().filter(|(_, wait)| is_before(wait)).map(|(waiter, _)| *waiter).collect()
+    }
+
+    /// Returns whether `waiter` waits for `target`, directly or through others. A place in a queue counts
+    /// only `with_queues`.
+    fn waits_for(&self, waiter: OwnerId, target: OwnerId, with_queues: bool) -> bool {
+        let (mut next, mut seen) = (vec![waiter], HashSet::new());
+        while let Some(owner) = next.pop() {
+            let Some(wait) = self.waits.get(&owner).filter(|_| seen.insert(owner)) else {
+                continue;
+            };
+            next.extend(self.holders(owner, wait.wanted));
+            if with_queues {
+                next.extend(self.queued_before(owner, wait.wanted));
+            }
+            if next.contains(&target) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns whether an owner may take a lock now. Table locks are granted in turn, so that writers do
+    /// not starve a TRUNCATE. An owner passes those who wait for it, so a queue causes no deadlock.
+    fn is_available(&self, owner: OwnerId, wanted: Lock) -> bool {
+        let can_pass = |earlier: OwnerId| self.waits_for(earlier, owner, true);
+        self.holders(owner, wanted).is_empty()
+            && self.queued_before(owner, wanted).into_iter().all(can_pass)
+    }
+
+    /// Returns whether the owner did not have the lock yet.
+    fn grant(&mut self, owner: OwnerId, granted: Lock) -> bool {
+        match granted {
+            Lock::Row(table, key) => {
+                self.rows.entry(table).or_default().insert(key, owner).is_none()
+            }
+            Lock::Table(table, mode) => {
+                let holders = self.tables.entry(table).or_default();
+                let is_new = !holders.contains(&(owner, mode));
+                holders.extend(is_new.then_some((owner, mode)));
+                is_new
+            }
+        }
+    }
+
+    fn revoke(&mut self, owner: OwnerId, held: Lock) {
+        match held {
+            Lock::Row(table, key) => {
+                let rows = self.rows.entry(table).or_default();
+                rows.remove(&key);
+                if rows.is_empty() {
+                    self.rows.remove(&table);
+                }
+            }
+            Lock::Table(table, mode) => {
+                let holders = self.tables.entry(table).or_default();
+                holders.retain(|holder| *holder != (owner, mode));
+                if holders.is_empty() {
+                    self.tables.remove(&table);
+                }
+            }
+        }
     }
 }
 
@@ -53,19 +174,22 @@ pub(in crate::script) struct Owner {
     all: Arc<Locks>,
     id: OwnerId,
     /// Its locks, oldest first.
-    held: Mutex<Vec<Row>>,
+    held: Mutex<Vec<Lock>>,
 }
 
 /// The error of a wait that would complete a cycle of waiting owners.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::script) struct Deadlock;
+struct Deadlock;
 
 /// Ends a wait when its future is dropped.
 struct Waiting<'a>(&'a Owner);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        lock(&self.0.all.table).waits.remove(&self.0.id);
+        let wait = lock(&self.0.all.graph).waits.remove(&self.0.id);
+        if let Some(Wait { wanted: Lock::Table(..), .. }) = wait {
+            self.0.all.changed.notify_waiters();
+        }
     }
 }
 
@@ -76,54 +200,105 @@ impl Owner {
     }
 
     /// Returns whether anyone has locked a row of a table.
-    pub(in crate::script) fn sees_locks(&self, table: u64) -> bool {
-        lock(&self.all.table).holders.contains_key(&table)
+    pub(in crate::script) fn sees_row_locks(&self, table: TableId) -> bool {
+        lock(&self.all.graph).rows.contains_key(&table)
     }
 
-    /// Returns any row of a table that another owner holds.
-    pub(super) fn held_by_other(&self, table: u64) -> Option<Row> {
-        let all = lock(&self.all.table);
-        all.holders
-            .get(&table)?
-            .iter()
-            .find(|(_, holder)| **holder != self.id)
-            .map(|(key, _)| (table, *key))
+    /// Returns a lock for which a writer of all rows of a table would have to wait, if there is one.
+    pub(super) fn obstacle(&self, table: TableId) -> Option<Lock> {
+        let graph = lock(&self.all.graph);
+        let writing = Lock::Table(table, LockMode::RowExclusive);
+        if !graph.holders(self.id, writing).is_empty() {
+            return Some(writing);
+        }
+        let mut rows = graph.rows.get(&table)?.iter();
+        rows.find(|(_, holder)| **holder != self.id).map(|(key, _)| Lock::Row(table, *key))
     }
 
     /// Returns a row that another owner holds. If all are free and `keeps` is set, it locks them.
-    pub(in crate::script) fn claim(&self, table: u64, keys: &[u64], keeps: bool) -> Option<Row> {
-        let (mut all, rows) = (lock(&self.all.table), keys.iter().map(|key| (table, *key)));
-        let taken = rows.clone().find(|row| all.holder(*row).is_some_and(|it| it != self.id));
+    pub(in crate::script) fn claim(
+        &self,
+        table: TableId,
+        keys: &[u64],
+        keeps: bool,
+    ) -> Option<Lock> {
+        let mut graph = lock(&self.all.graph);
+        let rows = keys.iter().map(|key| Lock::Row(table, *key));
+        let taken = rows.clone().find(|row| !graph.is_available(self.id, *row));
         for row in rows.filter(|_| keeps && taken.is_none()) {
-            self.take(&mut all, row);
+            self.take(&mut graph, row);
         }
         taken
     }
 
-    /// Waits for a row and locks it.
-    pub(in crate::script) async fn wait_for(&self, row: Row) -> Result<(), Deadlock> {
-        let _waiting = Waiting(self);
-        loop {
-            let released = self.all.released.notified();
-            {
-                let mut all = lock(&self.all.table);
-                all.waits.remove(&self.id);
-                if all.holder(row).is_none_or(|holder| holder == self.id) {
-                    self.take(&mut all, row);
-                    return Ok(());
-                }
-                if all.leads_to(row, self.id) {
-                    return Err(Deadlock);
-                }
-                all.waits.insert(self.id, row);
+    /// Takes a lock if that needs no wait, and returns whether it has.
+    pub(super) fn try_acquire(&self, wanted: Lock) -> bool {
+        let mut graph = lock(&self.all.graph);
+        let is_available = graph.is_available(self.id, wanted);
+        if is_available {
+            self.take(&mut graph, wanted);
+        }
+        is_available
+    }
+
+    /// Takes a lock of the table with this name. It fails after `timeout`, or if it would deadlock.
+    pub(in crate::script) async fn acquire(
+        &self,
+        wanted: Lock,
+        table: &str,
+        clock: &ClockRef,
+        timeout: Option<Duration>,
+    ) -> Result<(), Stop> {
+        if self.try_acquire(wanted) {
+            return Ok(());
+        }
+        tokio::select! {
+            biased;
+            locked = self.wait_for(wanted) => locked.map_err(|Deadlock| {
+                let object = wanted.object(table);
+                let message = format!(
+                    "deadlock detected: {object} is locked by a transaction that waits for this one"
+                );
+                with_state(sql_state::DEADLOCK, message)
+            }),
+            () = clock.sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
+                Err(wanted.not_available(table, "'transaction.lock-timeout' has passed"))
             }
-            released.await;
         }
     }
 
-    fn take(&self, all: &mut Table, row @ (table, key): Row) {
-        if all.holders.entry(table).or_default().insert(key, self.id).is_none() {
-            lock(&self.held).push(row);
+    async fn wait_for(&self, wanted: Lock) -> Result<(), Deadlock> {
+        let _waiting = Waiting(self);
+        self.enqueue(wanted)?;
+        loop {
+            let changed = self.all.changed.notified();
+            if self.try_acquire(wanted) {
+                return Ok(());
+            }
+            changed.await;
+        }
+    }
+
+    /// Begins a wait. Only this can close a cycle, because an owner that gets a lock waits for nothing.
+    fn enqueue(&self, wanted: Lock) -> Result<(), Deadlock> {
+        let mut graph = lock(&self.all.graph);
+        graph.last_ticket += 1;
+        let wait = Wait { wanted, ticket: graph.last_ticket };
+        graph.waits.insert(self.id, wait);
+        if graph.waits_for(self.id, self.id, false) {
+            graph.waits.remove(&self.id);
+            return Err(Deadlock);
+        }
+        // Another owner may now be able to pass in its queue.
+        if graph.waits_for(self.id, self.id, true) {
+            self.all.changed.notify_waiters();
+        }
+        Ok(())
+    }
+
+    fn take(&self, graph: &mut Graph, granted: Lock) {
+        if graph.grant(self.id, granted) {
+            lock(&self.held).push(granted);
         }
     }
 
@@ -132,25 +307,19 @@ impl Owner {
         lock(&self.held).len()
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
-        self.count() * LOCK_BYTES
-    }
-
     /// Releases all locks but the first `kept`.
-    pub(super) fn release(&self, kept: usize) {
+    pub(in crate::script) fn release(&self, kept: usize) {
         let released = lock(&self.held).split_off(kept);
         if released.is_empty() {
             return;
         }
-        let mut all = lock(&self.all.table);
-        for (table, key) in released {
-            let rows = all.holders.entry(table).or_default();
-            rows.remove(&key);
-            if rows.is_empty() {
-                all.holders.remove(&table);
-            }
+        let mut graph = lock(&self.all.graph);
+        for held in released {
+            graph.revoke(self.id, held);
         }
-        self.all.released.notify_waiters();
+        if !graph.waits.is_empty() {
+            self.all.changed.notify_waiters();
+        }
     }
 }
 
@@ -166,18 +335,29 @@ mod tests {
 
     use super::*;
 
+    const TABLE: TableId = TableId(0);
+    const WRITING: Lock = Lock::Table(TABLE, LockMode::RowExclusive);
+    const TRUNCATING: Lock = Lock::Table(TABLE, LockMode::AccessExclusive);
+
+    fn row(key: u64) -> Lock {
+        Lock::Row(TABLE, key)
+    }
+
+    fn owners<const N: usize>() -> [Owner; N] {
+        let all = Arc::default();
+        std::array::from_fn(|_| Owner::new(&all))
+    }
+
     #[tokio::test]
     async fn the_wait_that_closes_a_cycle_fails_and_the_others_continue() {
-        let all = Arc::new(Locks::default());
-        let [first, second, third] = [1, 2, 3].map(|key| {
-            let owner = Owner::new(&all);
-            assert_eq!(owner.claim(0, &[key], true), None);
-            owner
-        });
-        assert_eq!(first.claim(0, &[9, 2], true), Some((0, 2)));
-        let (mut one, mut two) = (first.wait_for((0, 2)).boxed(), second.wait_for((0, 3)).boxed());
+        let [first, second, third] = owners();
+        for (owner, key) in [(&first, 1), (&second, 2), (&third, 3)] {
+            assert_eq!(owner.claim(TABLE, &[key], true), None);
+        }
+        assert_eq!(first.claim(TABLE, &[9, 2], true), Some(row(2)));
+        let (mut one, mut two) = (first.wait_for(row(2)).boxed(), second.wait_for(row(3)).boxed());
         assert!(poll!(&mut one).is_pending() && poll!(&mut two).is_pending());
-        assert_eq!(third.wait_for((0, 1)).await, Err(Deadlock));
+        assert_eq!(third.wait_for(row(1)).await, Err(Deadlock));
         drop(third);
         assert_eq!(two.await, Ok(()));
         second.release(1);
@@ -185,7 +365,36 @@ mod tests {
         second.release(0);
         assert_eq!((one.await, first.count()), (Ok(()), 2));
         drop(first);
-        let table = lock(&all.table);
-        assert!(table.holders.is_empty() && table.waits.is_empty());
+        let graph = lock(&second.all.graph);
+        assert!(graph.rows.is_empty() && graph.waits.is_empty());
+    }
+
+    #[tokio::test]
+    async fn new_writers_queue_behind_a_waiting_truncate() {
+        let [writer, truncater, late] = owners();
+        assert!(writer.try_acquire(WRITING));
+        let mut truncating = truncater.wait_for(TRUNCATING).boxed();
+        assert!(poll!(&mut truncating).is_pending());
+        let mut writing = late.wait_for(WRITING).boxed();
+        assert!(poll!(&mut writing).is_pending() && writer.try_acquire(WRITING));
+        drop(truncating);
+        assert_eq!(writing.await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn an_owner_passes_in_a_queue_instead_of_deadlocking() {
+        let [writer, truncater, late] = owners();
+        assert!(writer.try_acquire(WRITING) && late.try_acquire(row(1)));
+        let mut truncating = truncater.wait_for(TRUNCATING).boxed();
+        let (mut writing, mut updating) =
+            (late.wait_for(WRITING).boxed(), writer.wait_for(row(1)).boxed());
+        for waiting in [&mut truncating, &mut writing, &mut updating] {
+            assert!(poll!(waiting).is_pending());
+        }
+        assert_eq!(writing.await, Ok(()));
+        late.release(0);
+        assert_eq!(updating.await, Ok(()));
+        writer.release(0);
+        assert_eq!(truncating.await, Ok(()));
     }
 }

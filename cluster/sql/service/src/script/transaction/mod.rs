@@ -2,15 +2,18 @@
 //! them all. `docs/internals/transactions.md` has the design.
 //!
 //! - `steps`: BEGIN, COMMIT, ROLLBACK and savepoints
+//! - `implicit`: the transactions of the messages and batches of PostgreSQL clients
+//! - `table_locks`: LOCK TABLE, and the locks of TRUNCATE, DROP and jobs
 //! - `reading`: what the statements of a transaction see
 //! - `state`: one transaction
-//! - `row_locks`: the locks that it holds until it ends
+//! - `locks`: the locks that it holds until it ends
 
-mod reading;
-mod removal;
+pub(crate) mod implicit;
 pub(in crate::script) mod locks;
+mod reading;
 pub(in crate::script) mod state;
 mod steps;
+mod table_locks;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -18,12 +21,11 @@ use std::sync::{Arc, Mutex};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_planner::script::Step;
-use rainstorm_planner::transaction::{self, TransactionStep};
+use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
-use tokio::sync::watch;
 
-use self::locks::{Owner, Locks};
+use self::locks::{Locks, Owner};
 use self::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Stop, with_state};
@@ -33,7 +35,7 @@ use crate::sql_state;
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     open: Arc<Mutex<HashMap<String, Arc<Transaction>>>>,
-    pub(in crate::script) rows: Arc<Locks>,
+    locks: Arc<Locks>,
 }
 
 /// The transaction in which a script is.
@@ -66,6 +68,11 @@ impl Current {
         if let Self::Open(running) = self { Some(Arc::clone(&running.0)) } else { None }
     }
 
+    /// Returns the transaction if it is implicit.
+    pub(in crate::script) fn implicit(&self) -> Option<Arc<Transaction>> {
+        self.get().filter(|transaction| transaction.is_implicit)
+    }
+
     /// Refuses the steps of a script if the transaction cannot continue, unless they start by ending it.
     pub(in crate::script) fn admit(&self, steps: &[Step]) -> Result<(), Stop> {
         use TransactionStep::{Commit, Rollback, RollbackTo};
@@ -77,9 +84,12 @@ impl Current {
         }
     }
 
-    /// Aborts the transaction after an error.
+    /// Aborts the transaction after an error. The client of an implicit one decides that itself, because
+    /// it does not get the error of a query whose rows it leaves unread.
     pub(in crate::script) fn fail(&self) {
-        if let Self::Open(running) = self {
+        if let Self::Open(running) = self
+            && !running.0.is_implicit
+        {
             running.0.rewind(true);
         }
     }
@@ -87,16 +97,9 @@ impl Current {
 
 impl Transactions {
     /// Opens a transaction, which is rolled back if it is idle for too long.
-    fn begin(&self, id: String, timeline: Arc<Timeline>, clock: ClockRef) -> Current {
-        let (activity, mut changes) = watch::channel(state::Activity::default());
-        let transaction = Arc::new(Transaction {
-            id: id.clone(),
-            timeline,
-            locks: Arc::new(Owner::new(&self.rows)),
-            turn: tokio::sync::Mutex::default(),
-            activity,
-            state: Mutex::default(),
-        });
+    fn begin(&self, transaction: Transaction, clock: ClockRef) -> Current {
+        let (id, mut changes) = (transaction.id.clone(), transaction.activity.subscribe());
+        let transaction = Arc::new(transaction);
         let (current, open) = (Current::enter(&transaction), Arc::downgrade(&self.open));
         lock(&self.open).insert(id.clone(), transaction);
         tokio::spawn(async move {
@@ -115,6 +118,18 @@ impl Transactions {
         current
     }
 
+    fn begin_implicit(&self, id: String, timeline: Arc<Timeline>) {
+        let mut transaction = Transaction::new(id.clone(), timeline, self.owner(None));
+        transaction.is_implicit = true;
+        lock(&self.open).insert(id, Arc::new(transaction));
+    }
+
+    /// Returns the owner of a statement's locks: that of its transaction, or else a new one.
+    pub(in crate::script) fn owner(&self, transaction: Option<&Arc<Transaction>>) -> Arc<Owner> {
+        let own = || Arc::new(Owner::new(&self.locks));
+        transaction.map_or_else(own, |transaction| Arc::clone(&transaction.locks))
+    }
+
     /// Rolls a transaction back as soon as its running scripts have ended. Returns whether it was open.
     pub(crate) fn close(&self, id: &str) -> bool {
         lock(&self.open).remove(id).is_some()
@@ -130,7 +145,8 @@ impl Scripts {
     }
 
     pub(in crate::script) fn enter_transaction(&self, request: &ExecuteRequest) -> Current {
-        let Some(id) = self.transaction_of(request) else { return Current::None };
+        let implicit = || request.variables.get(IMPLICIT_VARIABLE).cloned();
+        let Some(id) = self.transaction_of(request).or_else(implicit) else { return Current::None };
         lock(&self.transactions.open).get(&id).map_or(Current::Lost, Current::enter)
     }
 }

@@ -8,7 +8,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_planner::catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_timeline::Definition;
 
-use super::state::Transaction;
+use super::state::{Pinned, Transaction};
 use crate::events::{Stop, with_state};
 use crate::script::ScriptRun;
 use crate::script::reading::Read;
@@ -25,6 +25,7 @@ impl ScriptRun {
             |it: &Arc<Transaction>| it.is_repeatable() && lock(&it.state).pinned.is_none();
         let Some(transaction) = self.transaction().filter(needs_pins) else { return Ok(()) };
         let (scripts, timeline, mut reader) = (&self.scripts, &transaction.timeline, self.reader());
+        let mark = transaction.watch.mark();
         reader.floor.raise(timeline.now());
         reader.settings.timeout = reader.settings.timeout.min(VIEWS_TIMEOUT);
         reader.settings.fails_if_behind = false;
@@ -48,7 +49,8 @@ impl ScriptRun {
         if read.warning.is_some() {
             read = scripts.read(timeline, &tables, &reader, false).await?;
         }
-        lock(&transaction.state).pinned = Some(read.snapshots);
+        let pins = read.snapshots.into_iter().map(|(url, rows)| (url, Pinned { rows, mark }));
+        lock(&transaction.state).pinned = Some(pins.collect());
         Ok(())
     }
 
@@ -72,6 +74,7 @@ impl ScriptRun {
         }
         let mut unpinned = relations.to_vec();
         unpinned.retain(|relation| transaction.pinned(relation.url()).is_none());
+        let mark = transaction.watch.mark();
         let mut read = Read::default();
         if !unpinned.is_empty() {
             read = self
@@ -84,7 +87,8 @@ impl ScriptRun {
         if let state = &mut *lock(&transaction.state)
             && let Some(pinned) = state.pinned.as_mut().filter(|_| state.is_repeatable)
         {
-            pinned.extend(read.snapshots.clone());
+            let snapshots = read.snapshots.clone().into_iter();
+            pinned.extend(snapshots.map(|(url, rows)| (url, Pinned { rows, mark })));
             // The transaction may have created such a table itself.
             let is_new = |it: &&Arc<Definition>| {
                 state.definitions > 0 && !transaction.timeline.is_view(it.url())

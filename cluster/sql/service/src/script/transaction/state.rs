@@ -10,10 +10,12 @@ use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
 use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use rainstorm_planner::transaction::Isolation;
 use rainstorm_planner::write::WritePlan;
-use rainstorm_timeline::{Definition, Timeline, Write, with_uncommitted};
+use rainstorm_timeline::{
+    Definition, Timeline, Write, WriteMark, WriteWatch, WrittenRows, with_uncommitted,
+};
 use tokio::sync::watch;
 
-use super::locks::Owner;
+use super::locks::{LOCK_BYTES, Owner};
 use crate::events::{Stop, with_state};
 use crate::sql_state;
 
@@ -21,7 +23,10 @@ use crate::sql_state;
 #[derive(Debug)]
 pub(in crate::script) struct Transaction {
     pub(super) id: String,
+    pub(in crate::script) is_implicit: bool,
     pub(super) timeline: Arc<Timeline>,
+    /// Keeps the writes with which it may conflict.
+    pub(super) watch: Arc<WriteWatch>,
     pub(in crate::script) locks: Arc<Owner>,
     /// Held by a statement that changes it. A cancelled statement may still be running when the next
     /// one arrives.
@@ -41,14 +46,27 @@ pub(super) struct Activity {
 pub(super) struct State {
     pub(super) is_repeatable: bool,
     /// Under REPEATABLE READ, the relations as its first statement found them, by their URLs.
-    pub(super) pinned: Option<BTreeMap<String, Snapshot>>,
+    pub(super) pinned: Option<BTreeMap<String, Pinned>>,
+    /// The pins that TRUNCATE has replaced, oldest first.
+    replaced_pins: Vec<(String, Pinned)>,
     pub(super) changes: Changes,
+    /// The rows that each statement has removed or replaced, with the mark at which it has locked them.
+    written: Vec<(WrittenRows, WriteMark)>,
+    written_bytes: usize,
     savepoints: Vec<Savepoint>,
     /// Whether a statement has failed, or it has ended.
     is_aborted: bool,
     /// The number of its statements that have changed definitions.
     pub(super) definitions: usize,
     memory: Option<Reservation>,
+}
+
+/// A relation under REPEATABLE READ.
+#[derive(Debug, Clone)]
+pub(super) struct Pinned {
+    pub(super) rows: Snapshot,
+    /// The rows have all writes up to this mark.
+    pub(super) mark: WriteMark,
 }
 
 /// The changes of each table, by its URL. Cheap to clone.
@@ -61,6 +79,7 @@ pub(super) struct TableChanges {
     pub(super) parts: Vec<Part>,
     pub(super) is_update: bool,
     pub(super) has_versions: bool,
+    pub(super) is_enforced: bool,
     /// The foreign commits that the table had at the first change.
     pub(super) foreign: u64,
 }
@@ -69,8 +88,18 @@ pub(super) struct TableChanges {
 struct Savepoint {
     name: String,
     changes: Changes,
+    written: usize,
+    replaced_pins: usize,
     locks: usize,
     definitions: usize,
+}
+
+impl State {
+    /// Returns the memory of its changes.
+    fn changed_bytes(&self) -> usize {
+        let rows: u64 = self.changes.values().flat_map(|own| &own.parts).map(Part::bytes).sum();
+        rows as usize + self.written_bytes
+    }
 }
 
 impl TableChanges {
@@ -92,6 +121,28 @@ impl TableChanges {
 }
 
 impl Transaction {
+    pub(super) fn new(id: String, timeline: Arc<Timeline>, locks: Arc<Owner>) -> Self {
+        Self {
+            id,
+            is_implicit: false,
+            watch: Arc::new(timeline.recent_writes().watch()),
+            timeline,
+            locks,
+            turn: tokio::sync::Mutex::default(),
+            activity: watch::Sender::default(),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Returns an explicit transaction that takes over its changes and its locks.
+    pub(super) fn made_explicit(&self, id: String) -> Self {
+        Self {
+            watch: Arc::clone(&self.watch),
+            state: Mutex::new(std::mem::take(&mut *lock(&self.state))),
+            ..Self::new(id, Arc::clone(&self.timeline), Arc::clone(&self.locks))
+        }
+    }
+
     /// Fails if it accepts nothing but a rollback.
     pub(in crate::script) fn check_not_aborted(&self) -> Result<(), Stop> {
         if lock(&self.state).is_aborted { Err(aborted()) } else { Ok(()) }
@@ -108,7 +159,49 @@ impl Transaction {
     /// Returns the rows of a table under REPEATABLE READ, with its own changes.
     pub(in crate::script) fn pinned(&self, url: &str) -> Option<Snapshot> {
         let pinned = lock(&self.state).pinned.as_ref()?.get(url).cloned();
-        pinned.filter(|_| self.is_repeatable()).map(|rows| self.with_own_changes(rows))
+        pinned.filter(|_| self.is_repeatable()).map(|pinned| self.with_own_changes(pinned.rows))
+    }
+
+    /// Under REPEATABLE READ, returns whether others have written one of these rows since its snapshot.
+    pub(in crate::script) fn conflicts(&self, url: &str, written: &WrittenRows) -> bool {
+        let state = lock(&self.state);
+        let pinned = state.pinned.as_ref().and_then(|pins| pins.get(url));
+        state.is_repeatable
+            && pinned.is_some_and(|pinned| self.watch.conflicts(written, pinned.mark))
+    }
+
+    /// Gives it later rows of some relations, until it is rewound.
+    pub(super) fn replace_pins(&self, snapshots: BTreeMap<String, Snapshot>, mark: WriteMark) {
+        let state = &mut *lock(&self.state);
+        for (url, rows) in snapshots {
+            let old =
+                state.pinned.get_or_insert_default().insert(url.clone(), Pinned { rows, mark });
+            state.replaced_pins.extend(old.map(|old| (url, old)));
+        }
+    }
+
+    pub(in crate::script) fn has_changed(&self, url: &str) -> bool {
+        lock(&self.state).changes.contains_key(url)
+    }
+
+    pub(super) fn changed_tables(&self) -> Vec<Arc<Definition>> {
+        lock(&self.state).changes.values().map(|own| Arc::clone(&own.table)).collect()
+    }
+
+    /// Drops its changes of a table whose directory is deleted.
+    pub(in crate::script) fn forget(&self, url: &str) {
+        let state = &mut *lock(&self.state);
+        state.changes.remove(url);
+        for savepoint in &mut state.savepoints {
+            savepoint.changes.remove(url);
+        }
+    }
+
+    /// Returns whether it can hold and lock this many more rows, which have this size.
+    pub(in crate::script) fn has_room(&self, rows: usize, bytes: usize, bytes_max: usize) -> bool {
+        let more = bytes + rows * LOCK_BYTES;
+        let held = self.locks.count() * LOCK_BYTES + lock(&self.state).changed_bytes();
+        held + more <= bytes_max && reserve(more).is_ok()
     }
 
     pub(in crate::script) fn with_own_changes(&self, rows: Snapshot) -> Snapshot {
@@ -123,6 +216,7 @@ impl Transaction {
         &self,
         plan: &WritePlan,
         write: Write,
+        written: WrittenRows,
         bytes_max: usize,
     ) -> Result<(), Stop> {
         let (url, mut state) = (plan.table.url(), lock(&self.state));
@@ -133,25 +227,35 @@ impl Transaction {
                 parts: Vec::new(),
                 is_update: false,
                 has_versions: plan.has_versions,
+                is_enforced: plan.is_enforced,
                 foreign,
             });
             (own.table, own.is_update) =
                 (Arc::clone(&plan.table), own.is_update || write.is_update);
             own.push(part);
         }
-        let rows: u64 = state.changes.values().flat_map(|it| &it.parts).map(Part::bytes).sum();
-        let bytes = rows as usize + self.locks.memory_bytes();
+        if !written.is_empty() {
+            state.written_bytes += written.memory_bytes();
+            state.written.push((written, self.watch.mark()));
+        }
+        let bytes = state.changed_bytes() + self.locks.count() * LOCK_BYTES;
         check_size(bytes, bytes_max)?;
         state.memory = None;
-        let budget = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT));
-        state.memory = Some(budget.hold("Transaction", bytes)?);
+        state.memory = Some(reserve(bytes)?);
         Ok(())
     }
 
     pub(super) fn set_savepoint(&self, name: String) {
-        let (locks, mut state) = (self.locks.count(), lock(&self.state));
-        let (changes, definitions) = (state.changes.clone(), state.definitions);
-        state.savepoints.push(Savepoint { name, changes, locks, definitions });
+        let locks = self.locks.count();
+        let state = &mut *lock(&self.state);
+        state.savepoints.push(Savepoint {
+            name,
+            changes: state.changes.clone(),
+            written: state.written.len(),
+            replaced_pins: state.replaced_pins.len(),
+            locks,
+            definitions: state.definitions,
+        });
     }
 
     /// Removes the savepoints after the last one with this name, and that one too unless it is `kept`.
@@ -168,11 +272,25 @@ impl Transaction {
     /// Undoes everything since its last savepoint or its start, and sets whether it is aborted. Returns
     /// whether a statement since then has changed definitions.
     pub(in crate::script) fn rewind(&self, is_aborted: bool) -> bool {
-        let mut state = lock(&self.state);
+        let state = &mut *lock(&self.state);
         let last = state.savepoints.last().cloned().unwrap_or_default();
         (state.changes, state.is_aborted) = (last.changes, is_aborted);
+        for (undone, _) in state.written.drain(last.written..) {
+            state.written_bytes -= undone.memory_bytes();
+        }
+        let replaced = state.replaced_pins.split_off(last.replaced_pins);
+        if let Some(pins) = &mut state.pinned {
+            pins.extend(replaced.into_iter().rev());
+        }
         self.locks.release(last.locks);
         state.definitions > last.definitions
+    }
+
+    /// Takes what its commit writes.
+    pub(super) fn take_changes(&self) -> (Changes, Vec<(WrittenRows, WriteMark)>) {
+        let state = &mut *lock(&self.state);
+        state.savepoints.clear();
+        (std::mem::take(&mut state.changes), std::mem::take(&mut state.written))
     }
 
     /// Drops all that it holds, and returns whether it has changed definitions.
@@ -182,6 +300,10 @@ impl Transaction {
         self.locks.release(0);
         state.definitions > 0
     }
+}
+
+fn reserve(bytes: usize) -> rainstorm_engine::Result<Reservation> {
+    Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Transaction", bytes)
 }
 
 pub(super) fn aborted() -> Stop {

@@ -1,15 +1,17 @@
 //! Runs the statements that control a transaction.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use rainstorm_base::sync::lock;
+use rainstorm_engine::Error;
 use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter};
-use rainstorm_planner::transaction::TransactionStep;
+use rainstorm_planner::transaction::{self, Isolation, TransactionStep};
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_timeline::{Access, Write};
+use rainstorm_timeline::{Access, Write, WriteMark, WrittenRows};
 
-use super::state::{Changes, TableChanges, Transaction};
+use super::state::{TableChanges, Transaction};
 use super::{Current, lost};
 use crate::events::{Events, Stop, send, with_state};
 use crate::script::write::{commit_failed, flush_versions, offload};
@@ -19,7 +21,7 @@ use crate::sql_state;
 const NOT_UNDONE: &str = "ROLLBACK does not undo CREATE, ALTER or DROP: definitions change at once, even in a transaction";
 
 /// Ends a transaction when it is dropped.
-struct Ending(Arc<Transaction>);
+pub(super) struct Ending(pub(super) Arc<Transaction>);
 
 impl Drop for Ending {
     fn drop(&mut self) {
@@ -31,22 +33,29 @@ impl ScriptRun {
     pub(in crate::script) async fn transaction_step(
         &self,
         step: TransactionStep,
+        timeout: Option<Duration>,
         events: &Events,
     ) -> Result<(), Stop> {
         let message = match (step, self.transaction()) {
             (TransactionStep::Begin(open), _) => {
-                let (timeline, clock) =
-                    (self.scripts.timeline("BEGIN").await?, &self.scripts.node.clock);
-                let current = self.scripts.transactions.begin(open.id, timeline, Arc::clone(clock));
-                current.get().inspect(|transaction| transaction.set_isolation(open.isolation));
-                *lock(&self.transaction) = current;
-                "BEGIN"
+                self.begin_transaction(open).boxed().await.map(|()| "BEGIN")?
             }
             (TransactionStep::Rollback, None) => "ROLLBACK",
             (_, None) => return Err(lost()),
             (TransactionStep::NoteDefinition, Some(transaction)) => {
                 lock(&transaction.state).definitions += 1;
                 return Ok(());
+            }
+            (TransactionStep::Lock(tables), Some(transaction)) => {
+                let _turn = transaction.turn.lock().await;
+                self.waiting(timeout, events, self.lock_tables(&transaction, &tables).boxed())
+                    .await?;
+                "LOCK TABLE"
+            }
+            (TransactionStep::Truncate(table), Some(transaction)) => {
+                let _turn = transaction.turn.lock().await;
+                let locking = self.lock_for_truncate(&transaction, table).boxed();
+                return self.waiting(timeout, events, locking).await;
             }
             (step, Some(transaction)) => {
                 let _turn = transaction.turn.lock().await;
@@ -60,6 +69,24 @@ impl ScriptRun {
         send(events, Event::Message(message.to_owned())).await
     }
 
+    /// Runs BEGIN. The new transaction takes over an implicit one, unless it needs a snapshot.
+    async fn begin_transaction(&self, open: transaction::Transaction) -> Result<(), Stop> {
+        let (scripts, transactions) = (&self.scripts, &self.scripts.transactions);
+        let transaction = if let Some(implicit) = self.transaction() {
+            let _turn = implicit.turn.lock().await;
+            if open.isolation == Isolation::RepeatableRead {
+                scripts.commit_implicit(&implicit, &self.reader().floor).await?;
+            }
+            transactions.close(&implicit.id);
+            implicit.made_explicit(open.id)
+        } else {
+            Transaction::new(open.id, scripts.timeline("BEGIN").await?, transactions.owner(None))
+        };
+        transaction.set_isolation(open.isolation);
+        *lock(&self.transaction) = transactions.begin(transaction, Arc::clone(&scripts.node.clock));
+        Ok(())
+    }
+
     /// Returns the confirmation, and whether it has rolled back past a change of definitions.
     async fn change(
         &self,
@@ -71,7 +98,12 @@ impl ScriptRun {
             self.scripts.transactions.close(&transaction.id)
         };
         Ok(match step {
-            TransactionStep::Begin(_) | TransactionStep::NoteDefinition => ("BEGIN", false),
+            TransactionStep::Begin(_)
+            | TransactionStep::NoteDefinition
+            | TransactionStep::Lock(_)
+            | TransactionStep::Truncate(_) => {
+                return Err(Error::Internal(format!("{step:?} has not been dispatched")).into());
+            }
             TransactionStep::SetIsolation(isolation) => {
                 transaction.set_isolation(isolation);
                 ("SET", false)
@@ -94,14 +126,7 @@ impl ScriptRun {
             TransactionStep::Commit => {
                 let ending = Ending(Arc::clone(transaction));
                 close().then_some(()).ok_or_else(lost)?;
-                transaction.check_not_aborted().map_err(|_| {
-                    let message =
-                        "the transaction has been rolled back, because a statement failed";
-                    with_state(sql_state::IN_FAILED_TRANSACTION, message.to_owned())
-                })?;
-                let changes = std::mem::take(&mut lock(&transaction.state).changes);
-                if !changes.is_empty() {
-                    commit(&self.scripts, changes, ending).boxed().await?;
+                if commit(&self.scripts, ending).boxed().await? {
                     self.note_write();
                 }
                 ("COMMIT", false)
@@ -110,9 +135,16 @@ impl ScriptRun {
     }
 }
 
-/// Writes all changes in one record. The rows stay locked until readers see that.
-async fn commit(scripts: &Scripts, mut changes: Changes, ending: Ending) -> Result<(), Stop> {
-    let timeline = Arc::clone(&ending.0.timeline);
+/// Writes all changes in one record, and returns whether there were any. The rows stay locked until
+/// readers see them.
+pub(super) async fn commit(scripts: &Scripts, ending: Ending) -> Result<bool, Stop> {
+    let transaction = Arc::clone(&ending.0);
+    transaction.check_not_aborted().map_err(|_| {
+        let message = "the transaction has been rolled back, because a statement failed";
+        with_state(sql_state::IN_FAILED_TRANSACTION, message.to_owned())
+    })?;
+    let timeline = &transaction.timeline;
+    let (mut changes, written) = transaction.take_changes();
     for (url, own) in &mut changes {
         // Another session may have added columns.
         if let Ok(latest) = timeline.latest(url) {
@@ -123,16 +155,9 @@ async fn commit(scripts: &Scripts, mut changes: Changes, ending: Ending) -> Resu
     let tables: Vec<_> =
         changes.values().map(|it| (Arc::clone(&it.table), Access::Insert)).collect();
     let (locks, mut writes) = (timeline.lock(&tables).await?, Vec::new());
-    for (url, TableChanges { table, parts, is_update, foreign, .. }) in changes.clone() {
-        let depends_on_rows = is_update || !table.key.is_empty();
-        if depends_on_rows && timeline.latest(&url)?.files.foreign != foreign {
-            let message = format!(
-                "could not serialize access: a job or a maintenance statement has changed table '{}' \
-                 during the transaction",
-                table.name
-            );
-            return Err(with_state(sql_state::SERIALIZATION_FAILURE, message));
-        }
+    for (url, own) in changes.clone() {
+        check_foreign_commits(&transaction, &own, &written)?;
+        let TableChanges { table, parts, is_update, .. } = own;
         if is_update {
             scripts.check_not_followed(&table).boxed().await?;
         }
@@ -147,10 +172,35 @@ async fn commit(scripts: &Scripts, mut changes: Changes, ending: Ending) -> Resu
         };
         writes.push((url, Write { parts: offload(store).await?, is_update, notes: Vec::new() }));
     }
-    let guard = Arc::new((ending, locks));
+    let written = written.into_iter().map(|(rows, _)| rows).collect();
+    let guard = Arc::new((timeline.recent_writes().committing(written), ending, locks));
     timeline.write_all(writes, Arc::clone(&guard)).await.map_err(commit_failed)?;
     for (url, _) in changes.iter().filter(|(_, own)| own.has_versions) {
-        flush_versions(&timeline, url).await;
+        flush_versions(timeline, url).await;
     }
-    Ok(())
+    Ok(!changes.is_empty())
+}
+
+/// Fails if a job, which takes no row locks, has written rows that a transaction has changed.
+fn check_foreign_commits(
+    transaction: &Transaction,
+    own: &TableChanges,
+    written: &[(WrittenRows, WriteMark)],
+) -> Result<(), Stop> {
+    if transaction.timeline.latest(own.table.url())?.files.foreign == own.foreign {
+        return Ok(());
+    }
+    let conflicts = |(rows, locked): &(WrittenRows, WriteMark)| {
+        rows.are_of(&own.table) && transaction.watch.conflicts(rows, *locked)
+    };
+    // The keys that it has added to a table with an enforced key are not among the written rows.
+    if !own.is_enforced && !written.iter().any(conflicts) {
+        return Ok(());
+    }
+    let message = format!(
+        "could not serialize access: a job or a maintenance statement has changed table '{}' during \
+         the transaction",
+        own.table.name
+    );
+    Err(with_state(sql_state::SERIALIZATION_FAILURE, message))
 }

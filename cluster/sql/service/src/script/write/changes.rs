@@ -6,9 +6,11 @@ use arrow::array::{Array as _, ArrayRef, AsArray as _, Int8Array, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::batch::columns::cast_to_field;
+use rainstorm_engine::batch::size::row_bytes;
 use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::write::{ChangeQuery, WritePlan};
+use rainstorm_timeline::WrittenRows;
 
 use super::errors::{failed, failed_check, null_value};
 use super::queries::{HeldRows, Queries};
@@ -20,16 +22,22 @@ pub(super) struct Changes<'a> {
     queries: &'a Queries,
     removed: PartWriter,
     added: PartWriter,
+    written: WrittenRows,
+    bytes: usize,
     count: u64,
     affected: HeldRows,
 }
 
 /// The changes of a statement, before its keys are checked.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Collected {
     /// Retractions of rows of the table.
     pub(super) removed: Vec<Part>,
     pub(super) added: Vec<Part>,
+    /// The rows that it removes, and those that it may replace because the key is not enforced.
+    pub(super) written: WrittenRows,
+    /// The size of the removed and added rows in memory.
+    pub(super) bytes: usize,
     /// The number of affected rows.
     pub(super) count: u64,
     /// The affected rows with their carried values, if the statement has RETURNING.
@@ -40,16 +48,32 @@ impl<'a> Changes<'a> {
     pub(super) fn new(plan: &'a WritePlan, queries: &'a Queries) -> Self {
         let writer = || PartWriter::new(&plan.table, &queries.context);
         let (removed, added) = (writer(), writer());
-        Self { plan, queries, removed, added, count: 0, affected: HeldRows::default() }
+        let written = WrittenRows::none(&plan.table);
+        Self {
+            plan,
+            queries,
+            removed,
+            added,
+            written,
+            bytes: 0,
+            count: 0,
+            affected: HeldRows::default(),
+        }
     }
 
     /// Retracts rows of the table.
     pub(super) async fn remove(&mut self, rows: RecordBatch) -> Result<()> {
+        self.written.add(&self.plan.table, &rows);
+        self.bytes += row_bytes(&rows);
         let weights = Int8Array::from_value(-1, rows.num_rows());
         self.removed.push(Batch::changes(rows, weights)?).await
     }
 
     pub(super) async fn add(&mut self, rows: RecordBatch) -> Result<()> {
+        if !self.plan.table.key.is_empty() && !self.plan.is_enforced {
+            self.written.add(&self.plan.table, &rows);
+        }
+        self.bytes += row_bytes(&rows);
         self.added.push(Batch::insert(rows)).await
     }
 
@@ -74,7 +98,8 @@ impl<'a> Changes<'a> {
 
     pub(super) async fn finish(mut self) -> Result<Collected> {
         let (removed, added) = (self.removed.finish().await?, self.added.finish().await?);
-        Ok(Collected { removed, added, count: self.count, affected: self.affected })
+        let Self { written, bytes, count, affected, .. } = self;
+        Ok(Collected { removed, added, written, bytes, count, affected })
     }
 }
 

@@ -1,27 +1,23 @@
 //! ON CONFLICT: inserts the proposed rows whose keys are free, and skips or updates the others.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use futures::TryStreamExt as _;
 use rainstorm_engine::Result;
 use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_planner::write::{Transient, WritePlan};
-use rainstorm_timeline::Timeline;
+use rainstorm_planner::write::Transient;
 
 use super::changes::{ChangedRows, Changes, Collected};
 use super::errors::{affected_twice, failed, key_text};
 use super::keys::{KeySet, chunks, encode, first_false, keys_of};
-use super::queries::Queries;
+use super::writer::Writer;
 use crate::events::Stop;
 
 /// A statement with ON CONFLICT, whose keys are locked.
 pub(super) struct Upsert<'a> {
-    pub(super) plan: &'a WritePlan,
-    pub(super) queries: &'a Queries,
-    pub(super) timeline: &'a Arc<Timeline>,
+    pub(super) writer: &'a Writer,
     /// The present rows of the table.
     pub(super) table: &'a Snapshot,
 }
@@ -29,7 +25,7 @@ pub(super) struct Upsert<'a> {
 impl Upsert<'_> {
     /// Returns the changes that the proposed rows make.
     pub(super) async fn apply(&self, proposed: &[Part]) -> Result<Collected, Stop> {
-        let Self { plan, queries, .. } = *self;
+        let Writer { plan, queries, .. } = self.writer;
         let (mut changes, mut seen) = (Changes::new(plan, queries), KeySet::new(&queries.memory)?);
         let mut proposed = chunks(&plan.table, proposed, &queries.context);
         while let Some(rows) = proposed.try_next().await? {
@@ -53,9 +49,10 @@ impl Upsert<'_> {
         proposed: &RecordBatch,
         changes: &mut Changes<'_>,
     ) -> Result<RecordBatch, Stop> {
-        let Self { plan, queries, timeline, table } = *self;
+        let Writer { plan, queries, timeline, .. } = self.writer;
         let keys = keys_of(&plan.table, proposed)?;
-        let existing = timeline.rows_with_keys(table, std::slice::from_ref(&keys)).await?;
+        let existing = timeline.rows_with_keys(self.table, std::slice::from_ref(&keys)).await?;
+        Box::pin(self.writer.check_in_snapshot(&existing)).await?;
         let mut taken = KeySet::new(&queries.memory)?;
         for rows in &existing {
             taken.insert(&keys_of(&plan.table, rows)?)?;

@@ -1,7 +1,6 @@
 //! Keeps a statement away from the rows that open transactions have changed, and under REPEATABLE
 //! READ from those that others have changed since its snapshot.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -9,31 +8,60 @@ use futures::TryStreamExt as _;
 use rainstorm_engine::Result;
 use rainstorm_engine::batch::columns::normalise;
 use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_engine::hash::{hash_bytes, hash_columns};
+use rainstorm_engine::hash::hash_columns;
+use rainstorm_planner::transaction::LockMode;
+use rainstorm_planner::write::WriteKind;
+use rainstorm_timeline::WrittenRows;
 
+use super::changes::Collected;
 use super::keys::{chunks, keys_of};
 use super::writer::Writer;
 use crate::events::{Stop, with_state};
-use crate::script::transaction::locks::{Deadlock, Row};
-use crate::script::transaction::state::check_size;
+use crate::script::transaction::locks::{Lock, TableId};
+use crate::script::transaction::state::{Transaction, check_size};
 use crate::sql_state;
 
 impl Writer {
+    /// Waits for the transactions that have locked the whole table, and keeps others from doing that.
+    pub(super) async fn lock_table(&self) -> Result<(), Stop> {
+        let mode = match self.plan.kind {
+            WriteKind::Lock => LockMode::RowShare,
+            WriteKind::Overwrite => LockMode::AccessExclusive,
+            _ => LockMode::RowExclusive,
+        };
+        self.wait_for(Lock::Table(TableId::of(self.plan.table.url()), mode)).await
+    }
+
+    /// Returns the statement's transaction if that is implicit, and has no room for these rows.
+    pub(super) fn overflows(&self, rows: &Collected) -> Option<&Arc<Transaction>> {
+        let count: u64 = rows.removed.iter().chain(&rows.added).map(Part::rows).sum();
+        self.transaction.as_ref().filter(|transaction| {
+            transaction.is_implicit
+                && !transaction.has_room(count as usize, rows.bytes, self.limits.bytes_max)
+        })
+    }
+
+    /// Returns the size at which the statement's transaction fails. An implicit one commits instead.
+    pub(super) fn bytes_max(&self) -> usize {
+        let is_implicit = self.transaction.as_ref().is_some_and(|open| open.is_implicit);
+        if is_implicit { usize::MAX } else { self.limits.bytes_max }
+    }
+
     /// Returns a row with one of these changes that a transaction has locked. If all are free, the
-    /// statement's own transaction locks them all. The statement must have the lock of its table.
+    /// statement's own transaction locks them all. The statement must have the timeline's lock.
     pub(super) async fn claim(
         &self,
         removed: &[Part],
         added: &[Part],
-    ) -> Result<Option<Row>, Stop> {
+    ) -> Result<Option<Lock>, Stop> {
         let (table, keeps) = (&self.plan.table, self.transaction.is_some());
-        let id = hash_bytes(table.url().as_bytes());
-        if !keeps && !self.locks.sees_locks(id) {
+        let id = TableId::of(table.url());
+        if !keeps && !self.locks.sees_row_locks(id) {
             return Ok(None);
         }
         if keeps {
             let bytes: u64 = removed.iter().chain(added).map(Part::bytes).sum();
-            check_size(bytes as usize, self.limits.bytes_max)?;
+            check_size(bytes as usize, self.bytes_max())?;
         }
         // Without a key, a new row conflicts with none. The first column stands for an existing row,
         // because it stays the same when columns are added.
@@ -49,79 +77,57 @@ impl Writer {
         Ok(None)
     }
 
-    /// Waits for a row that [`claim`](Self::claim) has returned. The statement must have no table lock.
-    pub(super) async fn wait_for(&self, row: Row) -> Result<(), Stop> {
-        let (name, timeout) = (&self.plan.table.name, self.limits.lock_timeout);
-        tokio::select! {
-            biased;
-            locked = self.locks.wait_for(row) => locked.map_err(|Deadlock| {
-                let message = format!(
-                    "deadlock detected: a row of table '{name}' is locked by a transaction that waits \
-                     for this one"
-                );
-                with_state(sql_state::DEADLOCK, message)
-            }),
-            () = self.queries.context.clock.sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
-                Err(self.locked("'transaction.lock-timeout' has passed"))
-            }
+    /// Takes a lock of its table or of a row. The statement must have no lock of the timeline.
+    pub(super) async fn wait_for(&self, wanted: Lock) -> Result<(), Stop> {
+        let (name, clock) = (&self.plan.table.name, &self.queries.context.clock);
+        self.locks.acquire(wanted, name, clock, self.limits.lock_timeout).await
+    }
+
+    /// Under REPEATABLE READ, fails if others have written one of these rows since the snapshot.
+    pub(super) fn check_unchanged(&self, written: &WrittenRows) -> Result<(), Stop> {
+        let (url, Some(transaction)) = (self.plan.table.url(), &self.transaction) else {
+            return Ok(());
+        };
+        // An overwrite also removes the rows that have been inserted since.
+        let overwritten = (self.plan.kind == WriteKind::Overwrite).then(|| transaction.pinned(url));
+        let has_new_rows = match overwritten.flatten() {
+            Some(pinned) => pinned.changed != self.latest()?.changed,
+            None => false,
+        };
+        if has_new_rows || transaction.conflicts(url, written) {
+            return Err(self.concurrent_update());
         }
+        Ok(())
     }
 
-    /// Returns the error of a statement that does not wait for a locked row.
-    pub(super) fn locked(&self, reason: &str) -> Stop {
-        let name = &self.plan.table.name;
-        let message = format!("a transaction has locked a row of table '{name}', and {reason}");
-        with_state(sql_state::LOCK_NOT_AVAILABLE, message)
-    }
-
-    /// Under REPEATABLE READ, fails unless the rows that a statement removes are both in the snapshot of
-    /// its transaction and in the table as it is now.
-    pub(super) async fn check_unchanged(&self, removed: &[Part]) -> Result<(), Stop> {
+    /// Under REPEATABLE READ, fails if one of the rows that ON CONFLICT has met is newer than the snapshot.
+    pub(super) async fn check_in_snapshot(&self, existing: &[RecordBatch]) -> Result<(), Stop> {
         let table = &self.plan.table;
-        let pinned = self.transaction.as_ref().and_then(|it| it.pinned(table.url()));
-        let Some(pinned) = pinned.filter(|_| !removed.is_empty()) else { return Ok(()) };
-        let latest = self.latest()?;
-        if pinned.changed == latest.changed
-            || self.has(&pinned, removed).await? && self.has(&latest, removed).await?
-        {
+        let pinned = self.transaction.as_ref().and_then(|open| open.pinned(table.url()));
+        let Some(pinned) = pinned else { return Ok(()) };
+        let mut written = WrittenRows::none(table);
+        for rows in existing {
+            written.add(table, rows);
+        }
+        self.check_unchanged(&written)?;
+        if pinned.changed == self.latest()?.changed {
             return Ok(());
         }
-        let message = format!(
-            "could not serialize access due to a concurrent update of table '{}'",
-            table.name
-        );
-        Err(with_state(sql_state::SERIALIZATION_FAILURE, message))
+        // New keys are not remembered. The snapshot may be from before a column was added.
+        let pinned = Snapshot { relation: Arc::clone(table), ..pinned };
+        let keys: Vec<_> =
+            existing.iter().map(|rows| keys_of(table, rows)).collect::<Result<_>>()?;
+        let known = self.timeline.rows_with_keys(&pinned, &keys).await?;
+        let count =
+            |batches: &[RecordBatch]| batches.iter().map(RecordBatch::num_rows).sum::<usize>();
+        if count(&known) < count(existing) { Err(self.concurrent_update()) } else { Ok(()) }
     }
 
-    /// Returns whether a snapshot has each of these rows, as many times.
-    async fn has(&self, snapshot: &Snapshot, wanted: &[Part]) -> Result<bool> {
-        let (table, context) = (&self.plan.table, &self.queries.context);
-        let (mut missing, mut keys) = (HashMap::<u64, i64>::new(), Vec::new());
-        let mut count = |rows: &RecordBatch, step: i64| {
-            for hash in hashes(rows, 0..table.schema.fields().len())? {
-                if step > 0 || missing.contains_key(&hash) {
-                    *missing.entry(hash).or_default() += step;
-                }
-            }
-            Result::<()>::Ok(())
-        };
-        let mut wanted = chunks(table, wanted, context);
-        while let Some(rows) = wanted.try_next().await? {
-            count(&rows, 1)?;
-            keys.push(keys_of(table, &rows)?);
-        }
-        // The snapshot may be from before a column was added.
-        let snapshot = &Snapshot { relation: Arc::clone(table), ..snapshot.clone() };
-        if table.key.is_empty() {
-            let mut present = snapshot.read(&table.schema, context);
-            while let Some(rows) = present.try_next().await? {
-                count(&rows, -1)?;
-            }
-        } else {
-            let present = self.timeline.rows_with_keys(snapshot, &keys).await?;
-            present.iter().try_for_each(|rows| count(rows, -1))?;
-        }
-        Ok(missing.values().all(|count| *count <= 0))
+    fn concurrent_update(&self) -> Stop {
+        let name = &self.plan.table.name;
+        let message =
+            format!("could not serialize access due to a concurrent update of table '{name}'");
+        with_state(sql_state::SERIALIZATION_FAILURE, message)
     }
 }
 

@@ -9,7 +9,7 @@
 //! - `keys`: sets of keys, and the check of an enforced key
 //! - `errors`: the violations of constraints
 //! - `locks`: the locks of single keys
-//! - `isolation`: waits for the rows that transactions have locked
+//! - `isolation`: waits for the locks of transactions, and finds conflicts
 //! - `sequences`: the values of identity columns
 //! - `writer`: locks the table, and commits
 //! - `values`: repeats an INSERT … VALUES without planning it
@@ -48,6 +48,9 @@ pub(in crate::script) use self::writer::{flush_versions, offload};
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
+
+const COMMITTED_EARLY: &str = "this statement and those before it are committed separately, because \
+    together they exceed 'transaction.size-limit' or the leader's memory";
 
 impl ScriptRun {
     /// Runs a statement, with the job that returns its rows if it has one. `number` counts the jobs of
@@ -112,8 +115,9 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
         let (scripts, timeline) = (&self.scripts, self.scripts.timeline("this statement").await?);
-        let planned =
+        let mut planned =
             Writer::new(scripts, Arc::new(plan), timeline, self.transaction(), self.limits);
+        planned.lock_table().await?;
         self.pin_transaction().boxed().await?;
         loop {
             let (mut plan, mut locks) = (WritePlan::clone(&planned.plan), None);
@@ -126,11 +130,21 @@ impl ScriptRun {
                 self.reader().floor.raise(planned.timeline.now());
             }
             let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
-            let writer = planned.with_queries(plan, context);
+            let mut writer = planned.with_queries(plan, context);
             let rows = match job.take() {
                 Some(job) => self.collect_from_job(&writer, (number, job), events).boxed().await?,
                 None => offload(writer.clone().collect_from_query()).await?,
             };
+            if let Some(transaction) = writer.overflows(&rows) {
+                let must_repeat = locks.take().is_some();
+                scripts.commit_implicit(transaction, &self.reader().floor).await?;
+                send(events, Event::Warning(COMMITTED_EARLY.to_owned())).await?;
+                (planned.transaction, writer.transaction) = (None, None);
+                planned.lock_table().await?;
+                if must_repeat {
+                    continue;
+                }
+            }
             let own = writer.clone();
             let Some(locks) = locks else {
                 let prepared = own.prepare_insert(rows, scripts.key_locks.clone());
@@ -144,8 +158,9 @@ impl ScriptRun {
             });
             match prepared.await? {
                 Ok(prepared) => return Ok((writer, prepared)),
-                Err(_) if writer.plan.has_job() => {
-                    return Err(writer.locked("the job of this statement cannot be repeated"));
+                Err(row) if writer.plan.has_job() => {
+                    let reason = "the job of this statement cannot be repeated";
+                    return Err(row.not_available(&writer.plan.table.name, reason));
                 }
                 // The row may have changed by then, so the statement starts again.
                 Err(row) => writer.wait_for(row).await?,

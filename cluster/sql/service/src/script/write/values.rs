@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
+use futures::future::OptionFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use lru::LruCache;
 use rainstorm_base::sync::lock;
@@ -15,7 +16,7 @@ use rainstorm_engine::batch::size::row_bytes;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
 use rainstorm_planner::script::Step;
-use rainstorm_planner::transaction::TransactionLimits;
+use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionLimits};
 use rainstorm_planner::user::{USER, name_of};
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::execute_event::Event;
@@ -119,21 +120,26 @@ impl Scripts {
         let Some(insert) = ValuesInsert::of(statement, &[]) else { return Ok(None) };
         let (user, floor) =
             (request.variables.get(USER).map(String::as_str), self.floors.of(request));
+        let implicit = request.variables.get(IMPLICIT_VARIABLE).map(String::as_str);
+        let inserting =
+            self.repeat_insert(&request.session, user, implicit, &floor, &insert).boxed();
         let inserted = tokio::select! {
             biased;
             () = events.closed() => return Err(Stop::Disconnected),
-            inserted = self.repeat_insert(&request.session, user, &floor, &insert).boxed() => inserted?,
+            inserted = inserting => inserted?,
         };
         let Some(Inserted { count, message, at }) = inserted else { return Ok(None) };
         send(events, Event::Progress(Progress { rows_out: count, ..Progress::default() })).await?;
         send(events, Event::Message(message)).await.map(|()| Some(at))
     }
 
-    /// Runs an INSERT if one of its shape has been planned, and its values are easy to convert.
+    /// Runs an INSERT if one of its shape has been planned, and its values are easy to convert. `implicit` is
+    /// the id of its implicit transaction.
     pub(crate) async fn repeat_insert(
         &self,
         session: &str,
         user: Option<&str>,
+        implicit: Option<&str>,
         floor: &Floor,
         insert: &ValuesInsert<'_>,
     ) -> Result<Option<Inserted>, Stop> {
@@ -149,8 +155,19 @@ impl Scripts {
         let rows = RecordBatch::try_from_iter(columns.into_iter().map(|column| ("", column)))
             .map_err(failed)?;
         let is_tiny = row_bytes(&rows) < TINY_BYTES;
-        let writer = Writer::new(self, Arc::clone(&plan.write), timeline, None, plan.limits);
+        let transaction = implicit.map(|id| self.implicit_transaction(id)).transpose()?;
+        let _turn = OptionFuture::from(transaction.as_ref().map(|open| open.turn.lock())).await;
+        if let Some(transaction) = &transaction {
+            let has_room =
+                transaction.has_room(rows.num_rows(), row_bytes(&rows), plan.limits.bytes_max);
+            if !has_room || plan.write.has_versions {
+                return Ok(None);
+            }
+        }
+        let write = Arc::clone(&plan.write);
+        let writer = Writer::new(self, write, timeline, transaction.clone(), plan.limits);
         let prepare = async {
+            writer.lock_table().await?;
             let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();
             let rows = if is_tiny { collect.await } else { offload(collect).await }?;
             let prepare = writer.clone().prepare_insert(rows, self.key_locks.clone()).boxed();

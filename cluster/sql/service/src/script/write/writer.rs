@@ -12,7 +12,7 @@ use rainstorm_engine::hash::{hash_bytes, hash_keys};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::write::{ChangeQuery, Transient, WriteKind, WritePlan};
-use rainstorm_timeline::{Access, Locks, Timeline, Timestamp, Write};
+use rainstorm_timeline::{Access, Locks, Timeline, Timestamp, Write, WrittenRows};
 
 use super::changes::{ChangedRows, Changes, Collected, new_rows};
 use super::conflicts::Upsert;
@@ -38,7 +38,7 @@ pub(super) struct Writer {
     pub(super) timeline: Arc<Timeline>,
     sequences: Arc<Sequences>,
     pub(super) transaction: Option<Arc<Transaction>>,
-    /// The row locks of its transaction, or its own.
+    /// The locks of its transaction, or its own.
     pub(super) locks: Arc<Owner>,
     pub(super) limits: TransactionLimits,
 }
@@ -52,6 +52,7 @@ pub(super) struct Guards {
 /// A statement that only has to be committed.
 pub(super) struct Prepared {
     write: Write,
+    written: WrittenRows,
     guards: Guards,
     /// The number of affected rows.
     pub(super) count: u64,
@@ -89,8 +90,7 @@ impl Writer {
         transaction: Option<Arc<Transaction>>,
         limits: TransactionLimits,
     ) -> Self {
-        let own = || Arc::new(Owner::new(&scripts.transactions.rows));
-        let locks = transaction.as_ref().map_or_else(own, |it| Arc::clone(&it.locks));
+        let locks = scripts.transactions.owner(transaction.as_ref());
         let queries =
             Arc::new(Queries::new(scripts.node.connectors.clone(), plan.memory_budget_bytes));
         let sequences = Arc::clone(&scripts.sequences);
@@ -216,14 +216,20 @@ impl Writer {
     ) -> Result<Prepared, Stop> {
         let (plan, queries, timeline) = (&*self.plan, &*self.queries, &self.timeline);
         if plan.kind == WriteKind::Upsert {
-            let upsert = Upsert { plan, queries, timeline, table: &self.latest()? };
+            let upsert = Upsert { writer: &self, table: &self.latest()? };
             rows = Box::pin(upsert.apply(&rows.added)).await?;
-            if plan.changes_key() && self.claim(&[], &rows.added).await?.is_some() {
-                return Err(self.locked("ON CONFLICT does not wait for a key that it assigns"));
+            if plan.changes_key()
+                && let Some(row) = self.claim(&[], &rows.added).await?
+            {
+                let reason = "ON CONFLICT does not wait for a key that it assigns";
+                return Err(row.not_available(&plan.table.name, reason));
             }
         }
-        Box::pin(self.check_unchanged(&rows.removed)).await?;
-        rows.removed.retain(|_| plan.kind != WriteKind::Lock);
+        self.check_unchanged(&rows.written)?;
+        if plan.kind == WriteKind::Lock {
+            rows.removed.clear();
+            rows.written = WrittenRows::none(&plan.table);
+        }
         let is_insert = matches!(plan.kind, WriteKind::Insert | WriteKind::Overwrite);
         let (parts, replaced) = if !plan.table.key.is_empty() && (is_insert || plan.changes_key()) {
             let table = self.latest()?;
@@ -246,23 +252,30 @@ impl Writer {
             }
         }
         let write = Write { parts, is_update: !rows.removed.is_empty(), notes: Vec::new() };
-        Ok(Prepared { write, guards, count: rows.count, replaced, returned })
+        Ok(Prepared { write, written: rows.written, guards, count: rows.count, replaced, returned })
     }
 
     /// Commits the changes, and returns their timestamp. In a transaction it only keeps them.
     pub(super) async fn commit(&self, prepared: Prepared) -> Result<Option<Timestamp>, Stop> {
-        let Prepared { write, guards, .. } = prepared;
+        let Prepared { write, written, guards, .. } = prepared;
         if let Some(transaction) = &self.transaction {
-            let (writer, parts) = (self.clone(), write.parts);
-            let write = Write { parts: offload(writer.load(parts)).await?, ..write };
-            return transaction.add(&self.plan, write, self.limits.bytes_max).map(|()| None);
+            let mut write = write;
+            if write.parts.iter().any(|part| matches!(part, Part::File(_))) {
+                write.parts = offload(self.clone().load(write.parts)).await?;
+            }
+            return transaction.add(&self.plan, write, written, self.bytes_max()).map(|()| None);
         }
-        let (url, guards) = (self.plan.table.url(), Arc::new((guards, Arc::clone(&self.locks))));
+        let (url, committing) =
+            (self.plan.table.url(), self.timeline.recent_writes().committing(vec![written]));
+        let guards = Arc::new((committing, guards, Arc::clone(&self.locks)));
         let at =
             self.timeline.write(url, write, Arc::clone(&guards)).await.map_err(commit_failed)?;
         if self.plan.has_versions {
             flush_versions(&self.timeline, url).await;
         }
+        drop(guards);
+        // The client may be slow to take the rows of RETURNING.
+        self.locks.release(0);
         Ok(Some(at))
     }
 
@@ -273,7 +286,7 @@ impl Writer {
             let mut batches = part.read(&self.plan.table.schema, &self.queries.context);
             while let Some(batch) = batches.try_next().await? {
                 bytes += batch.memory_bytes();
-                check_size(bytes, self.limits.bytes_max)?;
+                check_size(bytes, self.bytes_max())?;
                 loaded.push(Part::Rows(batch));
             }
         }
