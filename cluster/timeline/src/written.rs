@@ -136,11 +136,11 @@ impl Memory {
     /// Forgets the writes before the oldest watch, and more if the rest would soon exceed the limit.
     fn prune(&mut self) {
         let oldest = self.watches.keys().next().copied().unwrap_or(self.last);
-        self.tables.retain(|_, table| table.last > oldest);
-        for table in self.tables.values_mut() {
+        self.tables.retain(|_, table| {
             table.rows.retain(|_, mark| *mark > oldest);
             table.rows.shrink_to(2 * table.rows.len());
-        }
+            table.last > oldest
+        });
         self.rows = self.tables.values().map(|table| table.rows.len()).sum();
         while self.rows > ROWS_MAX - ROWS_MAX / 16
             && let Some(largest) = self.tables.values_mut().max_by_key(|table| table.rows.len())
