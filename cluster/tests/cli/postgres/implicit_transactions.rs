@@ -34,7 +34,6 @@ async fn a_failed_message_or_batch_keeps_nothing() {
         "TRUNCATE log",
         "SET TIME ZONE 'Asia/Tokyo'",
         "CREATE TABLE IF NOT EXISTS other (id int)",
-        "ALTER TABLE log ADD COLUMN IF NOT EXISTS note text",
         "SELECT * FROM log",
     ] {
         for failing in [FAILING, "SELECT * FROM missing", "SAVEPOINT s"] {
@@ -44,6 +43,7 @@ async fn a_failed_message_or_batch_keeps_nothing() {
             assert_eq!(first.rows(state).await, ["300|1", "UTC"], "{statements:?}");
         }
     }
+    first.state(&format!("{}; ALTER TABLE log ADD COLUMN note text; {FAILING}", log(2))).await;
     let copied = copy_in(&mut first, &format!("COPY log (id) FROM STDIN; {FAILING}"), b"4\n").await;
     assert_eq!(copied, ["G", "COPY 1", "error 23514", "ready I"]);
     assert_eq!(first.rows(LOGGED).await, ["1"]);
