@@ -5,7 +5,6 @@ the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
-import os
 import random
 import time
 from collections import Counter
@@ -21,9 +20,9 @@ from database import Connection, Database, Faults, Rows, Session, is_fault, runn
 from host import wait_until
 from list_append import Append, Checker, Lists, Outcome, Read, Transaction
 from program import Rainstorm
+from schedule import SEED, fault_count
 
-FAULTS = int(os.environ.get("ISOLATION_FAULTS", "2"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("ISOLATION_FAULTS")
 KEYS = 600
 # The clients use this many lists at a time, and move on by one after some appends.
 ACTIVE_KEYS = 6
@@ -194,7 +193,6 @@ def run_client(workload: Workload, has_ended: Event) -> None:
 
 @pytest.mark.long
 def test_no_level_shows_an_anomaly_that_it_forbids(rainstorm: Rainstorm) -> None:
-    print(f"SEED={SEED}")
     database = Database(rainstorm, masters=3, workers=2)
     with database.connect() as connection:
         connection.execute(SCHEMA)
