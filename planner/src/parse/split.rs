@@ -3,6 +3,8 @@
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::RainstormDialect;
+use super::escape::escaped_string;
+use super::flatten::{flatten, may_end_in_comment};
 use super::hint::{self, is_hint};
 use super::tokens::is_word;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -39,7 +41,7 @@ pub(crate) fn is_complete(text: &str) -> bool {
                     open.tokens.clear();
                 }
             }
-            ends && open.tokens.is_empty()
+            ends && open.tokens.is_empty() && !may_end_in_comment(text)
         }
         Err(failure) => !failure.is_unterminated,
     }
@@ -53,7 +55,8 @@ struct TokenizeError {
 }
 
 fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, TokenizeError> {
-    let mut tokenizer = Tokenizer::new(&RainstormDialect, text);
+    let text = flatten(text);
+    let mut tokenizer = Tokenizer::new(&RainstormDialect, &text);
     let mut tokens = Vec::new();
     tokenizer.tokenize_with_location_into_buf(&mut tokens).map_err(|error| {
         if let Some(cut) = hint::cut_short(&tokens) {
@@ -76,7 +79,31 @@ fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, TokenizeError> {
     tokens.retain(|TokenWithSpan { token, .. }| {
         is_hint(token) || !matches!(token, Token::Whitespace(_) | Token::EOF)
     });
-    Ok(tokens)
+    if !text.contains("E'") && !text.contains("e'") {
+        return Ok(tokens);
+    }
+    join_escape_strings(tokens).map_err(|error| TokenizeError { error, is_unterminated: false })
+}
+
+/// Replaces the two tokens of each `E'…'` with an ordinary string of the same value.
+fn join_escape_strings(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let mut joined: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
+    for mut token in tokens {
+        let is_qualified = matches!(&joined[..], [.., before, _] if before.token == Token::Period);
+        let start = token.span.start;
+        if let Token::SingleQuotedString(text) = &mut token.token
+            && !is_qualified
+            && let Some(prefix) = joined.pop_if(|last| is_word(last, "E") && last.span.end == start)
+        {
+            token.span.start = prefix.span.start;
+            *text = escaped_string(text).ok_or_else(|| {
+                SqlError::at(SqlErrorCode::Parse, token.span, "an E'…' string has an invalid escape")
+                    .with_help(r"write a code point as \u00e4 or \U0001f327; bytes must be UTF-8")
+            })?;
+        }
+        joined.push(token);
+    }
+    Ok(joined)
 }
 
 /// The tokens of a statement so far.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 
+use super::flatten;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 
 /// The maximum size of one statement, after variables are substituted.
@@ -47,6 +48,7 @@ impl Template {
         let mut place = Location::new(1, 1);
         // Editors of some systems begin every file with a byte order mark.
         let mut rest = script.strip_prefix('\u{feff}').unwrap_or(script);
+        let flat = flatten(rest);
         let (mut start, mut start_place) = (0, place);
         while let Some(c) = rest.chars().next() {
             check_length(template.text.len() - start, template.text.len(), start_place)?;
@@ -60,7 +62,7 @@ impl Template {
                 rest = &rest[length..];
                 continue;
             }
-            state = state.after(rest);
+            state = state.after(&flat[flat.len() - rest.len()..]);
             template.push(c, place);
             place = next_place(place, c);
             rest = &rest[c.len_utf8()..];

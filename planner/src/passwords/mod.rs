@@ -3,6 +3,7 @@
 //! The text may be invalid, and a password may be in a comment, so this matches patterns and does
 //! not parse. Where the end of a value is in doubt, too much is masked.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::LazyLock;
 
@@ -12,6 +13,7 @@ use rainstorm_core::secret::{MASK, without_references};
 use regex::Regex;
 
 use crate::error::SqlError;
+use crate::parse::flatten;
 
 /// A key that contains one of these is secret, even if it is misspelled or nothing declares it.
 const SECRET_WORDS: [&str; 5] = ["passw", "pasw", "jaas", "secret", "token"];
@@ -88,6 +90,24 @@ impl<'a> Passwords<'a> {
     /// Finds the passwords in SQL text.
     #[must_use]
     pub fn find(text: &'a str) -> Self {
+        let mut found = Self::values_in(text);
+        // The patterns know neither nested comments nor escapes.
+        if let Cow::Owned(flat) = flatten(text) {
+            found.extend(Self::values_in(&flat));
+        }
+        found.sort_by_key(|value| value.start);
+        let mut values: Vec<Range<usize>> = Vec::new();
+        for value in found {
+            match values.last_mut() {
+                Some(last) if value.start <= last.end => last.end = last.end.max(value.end),
+                _ => values.push(value),
+            }
+        }
+        Self { text, values }
+    }
+
+    /// Returns the values that the patterns match, in any order.
+    fn values_in(text: &str) -> Vec<Range<usize>> {
         let secrets = SECRET.find_iter(text).map(|it| value_at(text, it.end(), &AFTER_STATEMENT));
         let mut found: Vec<_> = secrets.collect();
         found.extend(USER.find_iter(text).map(|it| {
@@ -112,15 +132,7 @@ impl<'a> Passwords<'a> {
                 found.extend(passwords.map(|it| value.start + it.start()..value.start + it.end()));
             }
         }
-        found.sort_by_key(|value| value.start);
-        let mut values: Vec<Range<usize>> = Vec::new();
-        for value in found {
-            match values.last_mut() {
-                Some(last) if value.start <= last.end => last.end = last.end.max(value.end),
-                _ => values.push(value),
-            }
-        }
-        Self { text, values }
+        found
     }
 
     /// Returns whether a password contains the variable `${name}`.
@@ -189,13 +201,15 @@ impl<'a> Passwords<'a> {
 
 /// Returns whether an option can follow this text. `doc ->> 'token' = 'x'` is no option.
 fn may_begin_option(before: &str) -> bool {
-    let last = before.trim_end_matches([' ', '\t']).chars().next_back();
+    let last = before.strip_suffix(['E', 'e']).unwrap_or(before).trim_end_matches([' ', '\t']).chars().next_back();
     last.is_none_or(|c| matches!(c, '(' | ',' | '\'' | '-' | '*' | '/' | '\n'))
 }
 
 /// Returns the value that begins at `start`, without its quotes. A quote ends the value only if
 /// `after` matches behind it, because a password may contain a quote that was not doubled.
 fn value_at(text: &str, start: usize, after: &Regex) -> Range<usize> {
+    let has_prefix = matches!(text.as_bytes()[start..], [b'E' | b'e', b'\'', ..]);
+    let start = start + usize::from(has_prefix);
     let Some(quote) = text[start..].chars().next().filter(|c| matches!(c, '\'' | '"' | '`')) else {
         let length = text[start..].find([';', '\n']);
         return start..length.map_or(text.len(), |length| start + length);

@@ -72,3 +72,16 @@ fn an_error_inside_a_value_does_not_quote_it() {
     let message = passwords.mask_message("expected ), found: abc", 2, 21);
     assert_eq!(message, "expected ), found: ******");
 }
+
+#[test]
+fn escapes_and_nested_comments_hide_no_password() {
+    for text in [
+        r"CREATE USER u PASSWORD E'a\'; hunter2'",
+        r"('password' = E'a;\', hunter2')",
+        r"(E'password' = 'hunter2')",
+        "CREATE SECRET s /* a /* b */ c;\n */ AS 'x;hunter2'",
+        "/* old /* 'password' = 'hunter2' */ */",
+    ] {
+        assert!(!masked(text).contains("hunter2"), "{text}");
+    }
+}

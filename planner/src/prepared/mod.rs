@@ -12,7 +12,6 @@
 //! # Ok::<(), rainstorm_planner::error::SqlErrors>(())
 //! ```
 
-mod escape;
 #[doc(hidden)]
 pub mod insert;
 pub mod lookup;
@@ -22,6 +21,6 @@ mod value;
 #[doc(hidden)]
 pub use rainstorm_functions::postgres::parse_interval;
 
-pub use self::escape::unescape;
 pub use self::text::{BoundText, StatementText, character_at, literal_variables};
 pub use self::value::{Value, ValueType, parse_boolean};
+pub use crate::parse::unescape;

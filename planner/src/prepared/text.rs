@@ -6,7 +6,6 @@ use std::ops::Range;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token};
 
-use super::escape::escaped_string;
 use super::{Value, ValueType};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse;
@@ -40,7 +39,7 @@ impl StatementText {
     /// Splits a text into its statements.
     ///
     /// # Errors
-    /// If a string, a quoted name or a comment is not closed.
+    /// If a string, a quoted name or a comment is not closed, or an escape is invalid.
     pub fn split(text: &str) -> Result<Vec<Self>, SqlErrors> {
         let mut cursor = Cursor { text, location: Location::new(1, 1), bytes: 0, characters: 0 };
         let statements = parse::split(text)?.into_iter().filter_map(|tokens| {
@@ -96,25 +95,16 @@ impl StatementText {
             if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
     }
 
-    /// Returns the value of the string at a position among the tokens, and its number of tokens:
-    /// `E'…'` has two.
+    /// Returns the value of the string at a position among the tokens, and its number of tokens, which
+    /// is 1.
     ///
     /// # Errors
-    /// If an escape is invalid or not supported.
+    /// None: [`split`](Self::split) reports an invalid escape.
     pub fn string(&self, index: usize) -> Result<Option<(String, usize)>, SqlErrors> {
-        match self.tokens.get(index..).unwrap_or_default() {
-            [(Token::SingleQuotedString(text), _), ..] => Ok(Some((text.clone(), 1))),
-            [(_, prefix), (Token::SingleQuotedString(text), bytes), ..]
-                if self.is_word(index, "E") && prefix.end == bytes.start =>
-            {
-                let help = "write a quote as '', and a code point as in U&'\\00e4'";
-                let message = "an E'…' string has an invalid or unsupported escape";
-                let invalid =
-                    || error(SqlErrorCode::Unsupported, message.to_owned()).with_help(help);
-                Ok(Some((escaped_string(text).ok_or_else(invalid)?, 2)))
-            }
-            _ => Ok(None),
-        }
+        Ok(match self.tokens.get(index) {
+            Some((Token::SingleQuotedString(text), _)) => Some((text.clone(), 1)),
+            _ => None,
+        })
     }
 
     /// Estimates its memory.
@@ -190,15 +180,17 @@ impl StatementText {
         if let Some(number) = parameter_number(&self.tokens[index].0) {
             return Ok(Some((self.parameter(index, number, values)?, 1)));
         }
-        let Some((text, count)) = self.string(index)? else { return Ok(None) };
-        let is_cast = matches!(self.tokens.get(index + count), Some((Token::DoubleColon, _)));
-        let is_bytes = is_cast && self.is_word(index + count + 1, "BYTEA");
+        let (Token::SingleQuotedString(text), bytes) = &self.tokens[index] else { return Ok(None) };
+        let is_cast = matches!(self.tokens.get(index + 1), Some((Token::DoubleColon, _)));
+        let is_bytes = is_cast && self.is_word(index + 2, "BYTEA");
         let Some(digits) = text.strip_prefix("\\x").filter(|_| is_bytes) else {
-            return Ok((count > 1).then(|| (text_sql(&text), count)));
+            // A leader of release 0.3 knows no escapes.
+            let has_escapes = self.text[bytes.start..].starts_with(['E', 'e']);
+            return Ok(has_escapes.then(|| (text_sql(text), 1)));
         };
         let literal = Value::Scalar(ValueType::Bytes, Some(digits.to_owned())).literal();
         let invalid = |_| error(SqlErrorCode::Type, "invalid digits in a BYTEA literal".to_owned());
-        Ok(Some((literal.map_err(invalid)?, count + 2)))
+        Ok(Some((literal.map_err(invalid)?, 3)))
     }
 
     fn parameter(&self, index: usize, number: usize, values: &[Value]) -> Result<String, SqlError> {

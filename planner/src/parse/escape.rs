@@ -26,12 +26,45 @@ pub fn unescape(mut text: &[u8]) -> Option<String> {
     String::from_utf8(plain).ok()
 }
 
-/// Returns the value of `E'text'`. The tokenizer knows no escapes, so it would have ended the string
-/// at `\'`; that is refused, and so is `\u`.
+/// Returns the value of `E'text'`, which may also have `\uXXXX` and `\UXXXXXXXX`. Returns `None` if an
+/// escape is invalid.
 pub(super) fn escaped_string(text: &str) -> Option<String> {
-    let without_pairs = text.replace("\\\\", "  ");
-    let is_refused = ["\\'", "\\u", "\\U"].iter().any(|escape| without_pairs.contains(escape));
-    unescape(text.as_bytes()).filter(|_| !is_refused)
+    let mut value = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(start) = unicode_escape(rest) {
+        value.push_str(&unescape(&rest.as_bytes()[..start])?);
+        rest = &rest[start..];
+        let first = code_point(&mut rest)?;
+        let surrogate_pair = || {
+            let pair = [u16::try_from(first).ok()?, u16::try_from(code_point(&mut rest)?).ok()?];
+            char::decode_utf16(pair).next()?.ok()
+        };
+        value.push(char::from_u32(first).or_else(surrogate_pair)?);
+    }
+    Some(value + &unescape(rest.as_bytes())?)
+}
+
+/// Returns the offset of the first `\u` or `\U` whose backslash is not itself escaped.
+fn unicode_escape(text: &str) -> Option<usize> {
+    let mut bytes = text.bytes().enumerate();
+    loop {
+        let (offset, _) = bytes.find(|(_, byte)| *byte == b'\\')?;
+        if matches!(bytes.next()?, (_, b'u' | b'U')) {
+            return Some(offset);
+        }
+    }
+}
+
+/// Consumes `\uXXXX` or `\UXXXXXXXX`.
+fn code_point(text: &mut &str) -> Option<u32> {
+    let length = match text.get(..2)? {
+        "\\u" => 4,
+        "\\U" => 8,
+        _ => return None,
+    };
+    let (digits, rest) = text[2..].split_at_checked(length)?;
+    *text = rest;
+    digits.chars().try_fold(0, |sum, digit| Some(sum * 16 + digit.to_digit(16)?))
 }
 
 /// Consumes at most `digits_max` digits, if there are any.
