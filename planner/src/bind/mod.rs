@@ -31,6 +31,7 @@ mod temporal;
 mod ties;
 mod time_zones;
 mod unnest;
+mod values;
 mod watermark;
 mod window_table;
 
@@ -257,6 +258,7 @@ impl<'a> Binder<'a> {
     fn query_with(&self, mut query: Query, names: group_window::Names) -> Result<LogicalPlan> {
         // First, so that no other step reads them with the query's semantics.
         self.pinned.extract(self.context, &mut query);
+        values::move_subqueries(&mut query);
         let has_distinct_on = distinct_on::prepare(&mut query)?;
         group_window::rewrite(&mut query, names)?;
         explicit::make_explicit(&mut query);
