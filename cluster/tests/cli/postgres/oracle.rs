@@ -112,5 +112,5 @@ macro_rules! families {
     };
 }
 
-families!(aggregates arrays casts conditions dates formatting intervals json names numbers queries
+families!(aggregates arrays casts conditions dates formatting intervals json literals names numbers queries
     regexp reports schemas sessions statements strings transactions windows);

@@ -151,5 +151,5 @@ async fn the_other_forms_that_drivers_send_are_understood() {
     assert_eq!(era, ["1", "error 22P02", "ready I"]);
     let literals = r"SELECT E'a\\b\t''\x41\101', '\x00ff'::bytea, E'\\x01'::BYTEA, '\x01', 'E'";
     assert_eq!(raw.rows(literals).await, ["a\\b\t'AA|\\x00ff|\\x01|\\x01|E"]);
-    assert_eq!(raw.state(r"SELECT E'\u00e4'").await, "0A000");
+    assert_eq!(raw.rows(r"SELECT E'\u00e4\''").await, ["ä'"]);
 }
