@@ -74,6 +74,36 @@ pub struct WritePlan {
     pub memory_budget_bytes: usize,
     /// For a plain INSERT … VALUES, how to compute the rows of others like it without planning.
     pub values: Option<Arc<ValuesPlan>>,
+    /// If the statement's WITH clause changes rows, this plan is its last write, and these parts
+    /// precede it.
+    pub earlier: Vec<WithPart>,
+    /// The main query of such a statement. It runs last, and its rows are the result.
+    pub query: Option<Arc<BatchQuery>>,
+}
+
+/// A part of a statement whose WITH clause changes rows. Later parts may scan its rows.
+#[derive(Debug, Clone)]
+pub enum WithPart {
+    /// A query that is read several times.
+    Query(Arc<BatchQuery>),
+    /// A write. Its rows are those of RETURNING.
+    Write(Box<WritePlan>),
+}
+
+impl WithPart {
+    /// Returns the `path` with which the rows of a part are scanned. Parts are numbered from 0.
+    #[must_use]
+    pub fn url(number: usize) -> String {
+        format!("sdfs:///statement/part-{number}")
+    }
+
+    /// Returns the query that computes its rows, if it has any.
+    pub fn rows(&self) -> Option<&Arc<BatchQuery>> {
+        match self {
+            Self::Query(query) => Some(query),
+            Self::Write(write) => write.returning.as_ref(),
+        }
+    }
 }
 
 impl WritePlan {
@@ -89,10 +119,34 @@ impl WritePlan {
         assigned.any(|column| self.table.key.contains(column))
     }
 
+    /// Returns whether the statement's WITH clause changes rows.
+    pub fn has_parts(&self) -> bool {
+        !self.earlier.is_empty() || self.query.is_some()
+    }
+
+    /// Returns all writes of its statement, in order. It is the last.
+    pub fn writes(&self) -> impl Iterator<Item = &Self> {
+        let earlier = self.earlier.iter().filter_map(|part| match part {
+            WithPart::Query(_) => None,
+            WithPart::Write(write) => Some(&**write),
+        });
+        earlier.chain([self])
+    }
+
+    /// Returns the query whose rows the client gets.
+    pub fn result(&self) -> Option<&Arc<BatchQuery>> {
+        self.query.as_ref().or(self.returning.as_ref())
+    }
+
     /// Returns all its queries.
     pub fn queries_mut(&mut self) -> Vec<&mut Arc<BatchQuery>> {
         let change = self.change.as_mut().map(|change| &mut change.query);
-        [self.source.as_mut(), change, self.returning.as_mut()].into_iter().flatten().collect()
+        let own = [self.source.as_mut(), change, self.returning.as_mut(), self.query.as_mut()];
+        let earlier = self.earlier.iter_mut().flat_map(|part| match part {
+            WithPart::Query(query) => vec![query],
+            WithPart::Write(write) => write.queries_mut(),
+        });
+        earlier.chain(own.into_iter().flatten()).collect()
     }
 }
 

@@ -38,7 +38,11 @@ impl Rights<'_> {
                 Err(only_admins(Span::empty(), "manage roles"))
             }
             CatalogCommand::Show(Listing::Privileges(Some(user))) => self.check_is(user),
-            CatalogCommand::Use(_) | CatalogCommand::ShowIn(..) | CatalogCommand::Show(_) => Ok(()),
+            // EXECUTE checks the statement that it runs.
+            CatalogCommand::Named(_)
+            | CatalogCommand::Use(_)
+            | CatalogCommand::ShowIn(..)
+            | CatalogCommand::Show(_) => Ok(()),
         }
     }
 

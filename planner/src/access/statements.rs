@@ -222,6 +222,10 @@ impl Rights<'_> {
             },
             TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
             TableCommand::Write(write) => self.check_write(write),
+            TableCommand::With(statement) => {
+                statement.writes.values().try_for_each(|write| self.check_write(write))?;
+                check_tables(&statement.with).and_then(|()| check_tables(&statement.query))
+            }
             TableCommand::Comment { relation, .. } => self.check_owns(relation),
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }

@@ -84,7 +84,8 @@ fn column(values: &mut Values, index: usize, name: &str) -> Expr {
     if arms.is_empty() {
         return snippet::parse_expression(name);
     }
-    let mut case = snippet::parse_expression(&format!("CASE {NUMBER} WHEN 0 THEN 0 ELSE {name} END"));
+    let mut case =
+        snippet::parse_expression(&format!("CASE {NUMBER} WHEN 0 THEN 0 ELSE {name} END"));
     if let Expr::Case { conditions, .. } = &mut case {
         *conditions = arms;
     }

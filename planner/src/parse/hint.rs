@@ -200,6 +200,11 @@ impl Attachment {
                     self.visit(query.as_mut())
                 }
                 TableCommand::Write(write) => self.write(write),
+                TableCommand::With(statement) => {
+                    self.visit(&mut statement.with)?;
+                    statement.writes.values_mut().try_for_each(|write| self.write(write))?;
+                    self.visit(&mut statement.query)
+                }
                 TableCommand::Alter(..)
                 | TableCommand::Maintain(..)
                 | TableCommand::Comment { .. }

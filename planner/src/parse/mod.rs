@@ -24,6 +24,7 @@ pub(crate) mod interval;
 pub(crate) mod json;
 mod like;
 mod materialized;
+mod named;
 pub(crate) mod names;
 mod operators;
 mod paths;
@@ -49,6 +50,7 @@ mod transaction;
 pub(crate) mod tree;
 mod types;
 mod user;
+mod with;
 mod write;
 
 use rainstorm_core::semantics::Dialect;
@@ -62,12 +64,13 @@ pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::names::{each_name, is_external, joined};
 use crate::settings::DIALECT;
-use crate::statement::{ParsedStatement, SecretCommand, Show, Statement};
+use crate::statement::{CatalogCommand, ParsedStatement, SecretCommand, Show, Statement};
 use crate::user::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
 pub use escape::unescape;
 pub(crate) use flatten::flatten;
+pub(crate) use named::named_verb;
 pub(crate) use source::Source;
 pub(crate) use split::{is_complete, split};
 pub(crate) use table_argument::PARTITION;
@@ -75,6 +78,7 @@ pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;
 pub(crate) use tree::{call, cast, custom_type, named_type};
 pub(crate) use types::{FlinkTypePlanner, INTERVAL, type_from_text};
+pub(crate) use with::has_writing_with;
 pub(crate) use write::write_verb;
 
 /// Parses a script.
@@ -168,6 +172,10 @@ fn parse_tokens(
     is_postgres: bool,
 ) -> Result<ParsedStatement, SqlError> {
     let span = span_of(&tokens);
+    if named_verb(tokens.iter().map(|token| &token.token)).is_some() {
+        let statement = CatalogCommand::Named(source.slice(span).to_owned()).into();
+        return Ok(ParsedStatement { statement, span, as_of: None });
+    }
     let (mut tokens, comments) = hint::take(tokens);
     depth::check(&tokens)?;
     if let Some(start) = tokens::postgres_start(&tokens, is_postgres) {
@@ -270,6 +278,7 @@ impl StatementParser<'_> {
         };
         let word = word.value.to_uppercase();
         match word.as_str() {
+            _ if self.writing_with_follows() => return self.parse_writing_with(),
             _ if self.write_follows() => return self.parse_write(),
             "SELECT" | "WITH" | "VALUES" => return self.parse_select(),
             _ => self.parser.next_token(),

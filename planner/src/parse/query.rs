@@ -145,7 +145,9 @@ impl StatementParser<'_> {
             statement @ (Statement::Insert(_) | Statement::Query(_)) => {
                 Ok(explained(Box::new(statement)))
             }
-            Statement::Table(command) if matches!(*command, TableCommand::Write(_)) => {
+            Statement::Table(command)
+                if matches!(*command, TableCommand::Write(_) | TableCommand::With(_)) =>
+            {
                 Ok(explained(Box::new(Statement::Table(command))))
             }
             statement if !analyzes && statement.replacement().is_some() => {

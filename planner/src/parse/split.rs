@@ -97,8 +97,12 @@ fn join_escape_strings(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>,
         {
             token.span.start = prefix.span.start;
             *text = escaped_string(text).ok_or_else(|| {
-                SqlError::at(SqlErrorCode::Parse, token.span, "an E'…' string has an invalid escape")
-                    .with_help(r"write a code point as \u00e4 or \U0001f327; bytes must be UTF-8")
+                SqlError::at(
+                    SqlErrorCode::Parse,
+                    token.span,
+                    "an E'…' string has an invalid escape",
+                )
+                .with_help(r"write a code point as \u00e4 or \U0001f327; bytes must be UTF-8")
             })?;
         }
         joined.push(token);

@@ -54,6 +54,15 @@ impl StatementParser<'_> {
     }
 
     pub(super) fn parse_write(&mut self) -> Result<Statement, SqlError> {
+        let write = self.parse_write_clauses()?;
+        let is_plain = matches!(write.verb, Verb::Insert(_, None)) && write.returning.is_empty();
+        Ok(match is_plain.then(|| write.insert()).flatten() {
+            Some(insert) => Statement::Insert(vec![insert]),
+            None => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
+        })
+    }
+
+    pub(super) fn parse_write_clauses(&mut self) -> Result<Write, SqlError> {
         let with = self.parse_with()?;
         let mut write = if self.accept("INSERT") {
             self.parse_insert_and_conflict()?
@@ -67,11 +76,7 @@ impl StatementParser<'_> {
         if self.accept("RETURNING") {
             write.returning = self.parser.parse_projection()?;
         }
-        let is_plain = matches!(write.verb, Verb::Insert(_, None)) && write.returning.is_empty();
-        Ok(match is_plain.then(|| write.insert()).flatten() {
-            Some(insert) => Statement::Insert(vec![insert]),
-            None => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
-        })
+        Ok(write)
     }
 
     fn parse_with(&mut self) -> Result<Option<With>, SqlError> {

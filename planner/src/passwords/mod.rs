@@ -201,7 +201,12 @@ impl<'a> Passwords<'a> {
 
 /// Returns whether an option can follow this text. `doc ->> 'token' = 'x'` is no option.
 fn may_begin_option(before: &str) -> bool {
-    let last = before.strip_suffix(['E', 'e']).unwrap_or(before).trim_end_matches([' ', '\t']).chars().next_back();
+    let last = before
+        .strip_suffix(['E', 'e'])
+        .unwrap_or(before)
+        .trim_end_matches([' ', '\t'])
+        .chars()
+        .next_back();
     last.is_none_or(|c| matches!(c, '(' | ',' | '\'' | '-' | '*' | '/' | '\n'))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::ScriptPlanner;
+use super::prepared::is_named;
 use super::writes::is_write;
 use crate::access::{self, Rights, record_owners};
 use crate::error::SqlErrors;
@@ -61,6 +62,7 @@ impl ScriptPlanner<'_> {
         // The first UPDATE of a table may redefine the views of others, who keep them.
         if matches!(statement, Statement::Query(_) | Statement::Insert(_))
             || is_write(statement)
+            || is_named(statement)
             || access::reads_no_rows(statement)
         {
             return self.statement(parsed);

@@ -88,6 +88,9 @@ impl ScriptPlanner<'_> {
                 let table = query::written_table(context, write)?;
                 query::BoundWrite::bind(context, write, &table)?.explain()
             }
+            Statement::Table(command) if let TableCommand::With(statement) = &**command => {
+                query::plan_writing_with(context, statement)?.1
+            }
             Statement::Query(select) => {
                 query::explain_select(context, &resolve_query(context, select)?)?
             }

@@ -14,6 +14,7 @@ mod listings;
 mod materialized;
 mod mutable;
 mod parameters;
+mod prepared;
 mod replace;
 mod schemas;
 mod sinks;
@@ -270,6 +271,10 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
+        if prepared::is_named(&parsed.statement) {
+            // The statement that EXECUTE runs comes here by itself.
+            return self.dispatch(parsed);
+        }
         self.check_allowed(parsed)?;
         let replaced = self.replaced_directory(&parsed.statement);
         let checks_itself = match &parsed.statement {
@@ -277,7 +282,10 @@ impl<'a> ScriptPlanner<'a> {
             Statement::Table(command) => {
                 matches!(
                     **command,
-                    TableCommand::Purge { .. } | TableCommand::Write(_) | TableCommand::Alter(..)
+                    TableCommand::Purge { .. }
+                        | TableCommand::Write(_)
+                        | TableCommand::With(_)
+                        | TableCommand::Alter(..)
                 )
             }
             _ => false,

@@ -16,7 +16,7 @@ use crate::parse::names::Qualified;
 use crate::resolve::{labelled_field, resolve_with_parameters};
 use crate::script::Script;
 use crate::session::{QueryContext, Session};
-use crate::statement::{Insert, Statement, TableCommand, Write, is_default};
+use crate::statement::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
 use crate::visit::change_expressions;
 use crate::{parse, query};
 
@@ -36,16 +36,21 @@ impl Planner {
     #[doc(hidden)]
     #[must_use]
     pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
-        let (mut run, mut types) =
-            (ScriptPlanner::new(self, session, &script.base_directory), Types::new());
+        let mut run = ScriptPlanner::new(self, session, &script.base_directory);
         run.set_user(&script.variables);
-        let parsed =
-            parse::parse_annotated(&script.text, run.context().is_postgres(), Qualified::among);
+        run.parameter_fields(&script.text)
+    }
+}
+
+impl ScriptPlanner<'_> {
+    pub(super) fn parameter_fields(&self, sql: &str) -> Types {
+        let mut types = Types::new();
+        let parsed = parse::parse_annotated(sql, self.context().is_postgres(), Qualified::among);
         for (parsed, qualified) in parsed.unwrap_or_default() {
-            if let Ok(parsed) = run.search_path().apply(&parsed, &qualified)
-                && let Ok(_reading) = run.authorize(run.holder().as_ref(), &parsed.statement)
+            if let Ok(parsed) = self.search_path().apply(&parsed, &qualified)
+                && let Ok(_reading) = self.authorize(self.holder().as_ref(), &parsed.statement)
             {
-                of_statement(run.context(), &parsed.statement, &mut types);
+                of_statement(self.context(), &parsed.statement, &mut types);
             }
         }
         types
@@ -57,8 +62,10 @@ fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Ty
         Statement::Query(query) => of_query(context, query, types),
         Statement::Insert(inserts) => inserts.iter().for_each(|it| of_insert(context, it, types)),
         Statement::Table(command) if let TableCommand::Write(write) = &**command => {
-            write.insert().iter().for_each(|insert| of_insert(context, insert, types));
             of_write(context, write, types);
+        }
+        Statement::Table(command) if let TableCommand::With(statement) = &**command => {
+            of_writing_with(context, statement, types);
         }
         Statement::Explain(inner) | Statement::Analyze(inner) => {
             of_statement(context, inner, types);
@@ -78,8 +85,23 @@ fn of_insert(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
     of_query(context, &source, types);
 }
 
-/// Infers the types in SET, FROM, WHERE and RETURNING.
+/// Infers the types in each part. A query with the same columns stands for the rows of a write.
+fn of_writing_with(context: QueryContext<'_>, statement: &WritingWith, types: &mut Types) {
+    let mut scope = statement.with.cte_tables.clone();
+    for (position, write) in &statement.writes {
+        of_write(context, &statement.write_after(&scope[..*position], write), types);
+        if let Some(cte) = scope.get_mut(*position) {
+            *cte.query = query::returning_query(write);
+        }
+    }
+    if let Some(query) = &statement.query {
+        of_query(context, &statement.query_after(&scope, query), types);
+    }
+}
+
+/// Infers the types in the rows of an INSERT, and in SET, FROM, WHERE and RETURNING.
 fn of_write(context: QueryContext<'_>, write: &Write, types: &mut Types) {
+    write.insert().iter().for_each(|insert| of_insert(context, insert, types));
     let Ok(table) = query::written_table(context, write) else { return };
     let Ok(assignments) = query::assignments(context, write, &table) else { return };
     for (name, value) in &assignments {

@@ -40,6 +40,7 @@ impl ScriptPlanner<'_> {
                 self.move_relation(relation, *kind, to)?
             }
             CatalogCommand::External(name, command) => return self.external_command(name, command),
+            CatalogCommand::Named(sql) => return self.named_command(sql, span),
             CatalogCommand::Use(name) => self.use_schema(name)?,
             CatalogCommand::ShowIn(what, schema) => return self.show(*what, Some(schema)),
             CatalogCommand::Show(listing) => return self.list(listing),

@@ -49,6 +49,7 @@ impl ScriptPlanner<'_> {
             TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
             TableCommand::Purge { drop, cascades } => self.purge(drop, *cascades, span),
             TableCommand::Write(write) => self.write(write, span),
+            TableCommand::With(statement) => self.writing_with(statement, span),
             TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
         }
     }

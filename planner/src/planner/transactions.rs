@@ -34,6 +34,10 @@ impl<'a> Effect<'a> {
             Statement::Insert(inserts) => Self::Rows(inserts.iter().map(|it| &it.table).collect()),
             Statement::Table(command) => match &**command {
                 TableCommand::Write(write) => Self::Rows(vec![&write.table]),
+                // Planning refuses each table that a transaction cannot write.
+                TableCommand::With(statement) => Self::Rows(
+                    statement.writes.values().take(1).map(|write| &write.table).collect(),
+                ),
                 TableCommand::Maintain(table, MaintenanceClause::Truncate) => {
                     Self::Rows(vec![&table.name])
                 }

@@ -11,11 +11,37 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::query::{self, BoundInsert, BoundWrite};
 use crate::script::Step;
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{Insert, Statement, TableCommand, Verb, Write};
+use crate::statement::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
 
 impl ScriptPlanner<'_> {
     /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
     pub(super) fn write(&mut self, write: &Write, span: Span) -> Result<(), SqlErrors> {
+        let table = self.table_to_write(write, span)?;
+        let bound = BoundWrite::bind(self.context(), write, &table)?;
+        self.push_write(bound);
+        Ok(())
+    }
+
+    /// Plans a statement whose WITH clause has INSERT, UPDATE or DELETE.
+    pub(super) fn writing_with(
+        &mut self,
+        statement: &WritingWith,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        for write in statement.writes.values() {
+            self.table_to_write(write, span)?;
+        }
+        let (plan, _) = query::plan_writing_with(self.context(), statement)?;
+        self.push(Step::Write(Box::new(plan)));
+        Ok(())
+    }
+
+    /// Returns the table of a write, after preparing it and the script for that write.
+    fn table_to_write(
+        &mut self,
+        write: &Write,
+        span: Span,
+    ) -> Result<Arc<TableDefinition>, SqlErrors> {
         let mut table = query::written_table(self.context(), write)?;
         self.check_own_files(&table, span)?;
         self.flush()?;
@@ -23,9 +49,7 @@ impl ScriptPlanner<'_> {
         if !matches!(write.verb, Verb::Insert(..)) && write.locked.is_none() {
             table = self.make_mutable(&table, write.table.span)?;
         }
-        let bound = BoundWrite::bind(self.context(), write, &table)?;
-        self.push_write(bound);
-        Ok(())
+        Ok(table)
     }
 
     /// Plans an INSERT or a statement set.
@@ -123,9 +147,10 @@ impl ScriptPlanner<'_> {
     }
 }
 
-/// Returns whether a statement is UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
+/// Returns whether a statement is UPDATE, DELETE or an INSERT with ON CONFLICT or RETURNING, or has a
+/// write in its WITH clause.
 pub(super) fn is_write(statement: &Statement) -> bool {
-    matches!(statement, Statement::Table(command) if matches!(**command, TableCommand::Write(_)))
+    matches!(statement, Statement::Table(command) if matches!(**command, TableCommand::Write(_) | TableCommand::With(_)))
 }
 
 /// Returns whether a statement sets `pipeline.name`.

@@ -80,7 +80,7 @@ impl StatementText {
     pub fn is_query(&self) -> bool {
         let is_query =
             ["SELECT", "WITH", "VALUES", "SUBSCRIBE"].iter().any(|it| self.is_word(0, it));
-        (is_query && self.write_verb().is_none()) || self.tokens().next() == Some(&Token::LParen)
+        (is_query && !self.changes_rows()) || self.tokens().next() == Some(&Token::LParen)
     }
 
     /// Returns INSERT, UPDATE or DELETE if it is such a statement, possibly after WITH.
@@ -88,6 +88,26 @@ impl StatementText {
     #[must_use]
     pub fn write_verb(&self) -> Option<Keyword> {
         parse::write_verb(self.tokens())
+    }
+
+    /// Returns whether it is INSERT, UPDATE or DELETE, or has one in its WITH clause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes_rows(&self) -> bool {
+        let tokens = self.tokens.iter().map(|(token, _)| token);
+        self.write_verb().is_some() || parse::has_writing_with(tokens)
+    }
+
+    /// Returns whether it is PREPARE, EXECUTE or DEALLOCATE.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn names_statement(&self) -> bool {
+        parse::named_verb(self.tokens()).is_some()
+    }
+
+    /// Returns the tokens that may be its parameters. Those in PREPARE belong to another statement.
+    fn own_tokens(&self) -> &[(Token, Range<usize>)] {
+        if self.keyword(0) == Keyword::PREPARE { &[] } else { &self.tokens }
     }
 
     fn is_word(&self, index: usize, wanted: &str) -> bool {
@@ -131,7 +151,7 @@ impl StatementText {
     /// Returns the highest number of a parameter, or 0.
     #[must_use]
     pub fn parameter_count(&self) -> usize {
-        self.tokens().filter_map(parameter_number).max().unwrap_or(0)
+        self.own_tokens().iter().filter_map(|(token, _)| parameter_number(token)).max().unwrap_or(0)
     }
 
     /// Returns the numbers of the parameters that count rows, as in `LIMIT $1`.
@@ -153,7 +173,7 @@ impl StatementText {
     pub fn bind(&self, values: &[Value]) -> Result<BoundText, SqlErrors> {
         let mut bound = BoundText { start: self.start, ..BoundText::default() };
         let (mut index, mut copied, mut characters) = (0, 0, 0);
-        while index < self.tokens.len() {
+        while index < self.own_tokens().len() {
             let Some((literal, count)) = self.literal(index, values)? else {
                 index += 1;
                 continue;

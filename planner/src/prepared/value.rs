@@ -94,7 +94,7 @@ impl ValueType {
         types.iter().copied().find(|kind| kind.name().eq_ignore_ascii_case(name))
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",
             Self::SmallInt => "SMALLINT",

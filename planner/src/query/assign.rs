@@ -29,7 +29,7 @@ use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
 use crate::parse::INTERVAL;
-use crate::resolve::{default_of, resolve_expression, written_columns};
+use crate::resolve::{default_of, parse_constraint, resolve_expression, written_columns};
 use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::types::{type_sql, with_declared_digits};
@@ -245,6 +245,16 @@ pub(super) fn partition_value(
         let why = format!("{written} is not a value of type {}", column.declared);
         table.column_error(SqlErrorCode::Type, column, &why).or_at(name.span).into()
     })
+}
+
+/// Computes the SQL of an expression without columns and subqueries, as an array of one value.
+///
+/// # Errors
+/// If it is invalid, or its evaluation fails.
+pub(crate) fn evaluate_sql(context: QueryContext<'_>, sql: &str) -> Result<ArrayRef, SqlErrors> {
+    let written = parse_constraint(sql, context.is_postgres())?;
+    let (value, _) = constant(context, &resolve_expression(context, &written, &Schema::empty())?)?;
+    evaluate(&value).map_err(|error| from_datafusion(&error, Span::empty()))
 }
 
 /// Computes an expression without columns, as an array of one value.

@@ -27,6 +27,7 @@ use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::assign::evaluate_sql;
 use self::batch::BatchPlan;
 pub(crate) use self::final_rows::plan_final_rows;
 pub(crate) use self::insert::BoundInsert;
@@ -37,7 +38,8 @@ use self::output::Output;
 pub(crate) use self::subscription::{bind_row_filter, timestamp_of};
 pub(crate) use self::system::functions;
 pub(crate) use self::write::{
-    BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query, written_table,
+    BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query,
+    plan_writing_with, returning_query, written_table,
 };
 use crate::analyzer::analyze;
 use crate::bind::{RowOrder, bind_query, bind_view};

@@ -126,7 +126,7 @@ impl Visitor for Refusals<'_> {
             }
         }
         if let SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) = &*query.body {
-            let help = "run it by itself; RETURNING shows its rows";
+            let help = "it can be in the WITH clause at the very start of a SELECT, INSERT, UPDATE or DELETE";
             self.add_with_help(query.span(), "INSERT, UPDATE or DELETE inside a query", help);
         }
         if !query.locks.is_empty() || query.for_clause.is_some() {

@@ -6,6 +6,7 @@
 mod checkpoints;
 mod flink;
 mod keys;
+mod prepared;
 mod timeline;
 mod transaction;
 mod view;
@@ -69,6 +70,8 @@ pub struct Settings {
     /// Whether the session plans the job of a materialized view.
     is_view: bool,
     timeline: TimelineUse,
+    /// The text of each PREPARE, by the name that it defines.
+    pub(crate) prepared: imbl::OrdMap<String, String>,
 }
 
 /// The error for an unknown setting or an invalid value.
@@ -108,6 +111,10 @@ impl Settings {
         }
         if let Some(open) = (key == OPEN_TRANSACTION).then(|| Transaction::parse(value)).flatten() {
             self.set_transaction(Some(&open));
+            return Ok(SetOutcome::Holds(String::new()));
+        }
+        if let Some(name) = key.strip_prefix(prepared::KEY_PREFIX) {
+            self.prepared.insert(name.to_owned(), value.to_owned());
             return Ok(SetOutcome::Holds(String::new()));
         }
         if let Some(accepted) = flink::accept(key, value) {
@@ -248,6 +255,11 @@ impl Settings {
     #[doc(hidden)]
     pub fn is_postgres(&self) -> bool {
         Dialect::named(self.value(DIALECT)) == Some(Dialect::Postgres)
+    }
+
+    /// Makes the batch engine run all queries.
+    pub(crate) fn use_batch_engine(&mut self) {
+        self.values.insert(RUNTIME_MODE, "batch".to_owned());
     }
 
     /// Sets everything that [`semantics`](Self::semantics) returns.

@@ -33,6 +33,8 @@ pub enum CatalogCommand {
     Show(Listing),
     /// A statement about the external catalog with this name.
     External(Ident, ExternalCommand),
+    /// The text of PREPARE, EXECUTE or DEALLOCATE.
+    Named(String),
 }
 
 /// A statement about the catalog of another system.

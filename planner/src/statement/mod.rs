@@ -6,6 +6,7 @@ mod materialized;
 mod pipeline;
 mod privilege;
 mod schemas;
+mod with;
 mod write;
 
 use arrow::datatypes::DataType;
@@ -27,6 +28,8 @@ pub use self::privilege::Privilege;
 pub(crate) use self::schemas::{
     DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public, short_name,
 };
+#[doc(hidden)]
+pub use self::with::WritingWith;
 #[doc(hidden)]
 pub use self::write::Write;
 pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_values};
@@ -139,6 +142,9 @@ pub enum TableCommand {
     /// UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.
     #[doc(hidden)]
     Write(Box<Write>),
+    /// A statement whose WITH clause has INSERT, UPDATE or DELETE.
+    #[doc(hidden)]
+    With(Box<WritingWith>),
     /// COMMENT ON.
     #[doc(hidden)]
     Comment {

@@ -49,7 +49,7 @@ pub(in super::super) async fn with_session_values(
     settings: &Settings,
 ) -> Result<Option<StatementText>> {
     let may_call = |token: &Token| matches!(token, Token::Word(it) if CONSTANT.iter().any(|name| name.eq_ignore_ascii_case(&it.value)));
-    if !(sql.is_query() || sql.write_verb().is_some()) || !sql.tokens().any(may_call) {
+    if !(sql.is_query() || sql.changes_rows()) || !sql.tokens().any(may_call) {
         return Ok(None);
     }
     let count = sql.tokens().count();

@@ -28,7 +28,8 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the program waits for the leader when it closes the session.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A statement that changes a session contains one of these, or a variable that does.
-const CHANGING_WORDS: [&str; 6] = ["set", "create", "drop", "begin", "start", "${"];
+const CHANGING_WORDS: [&str; 8] =
+    ["set", "create", "drop", "begin", "start", "prepare", "deallocate", "${"];
 
 /// The client's copy of its session.
 pub(super) struct SavedSession {

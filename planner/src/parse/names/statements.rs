@@ -1,13 +1,13 @@
 //! Finds the names of tables and views in a statement. The matches have no wildcards, so that a new
 //! statement does not compile until it is listed here.
 
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Ident, With};
 
 use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
 use crate::statement::{
     CatalogCommand, CreateTable, CreateView, Drop, ExternalCommand, Granted, IndexCommand, Insert,
     Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,
-    TableName, Verb, ViewCommand, Write,
+    TableName, Verb, ViewCommand, Write, WritingWith,
 };
 use crate::transaction::TransactionCommand;
 
@@ -86,6 +86,19 @@ fn of_write(write: &mut Write, visit: Visit<'_>) {
     each_table(locked, visit);
 }
 
+fn of_writing_with(statement: &mut WritingWith, visit: Visit<'_>) {
+    for (position, write) in std::mem::take(&mut statement.writes) {
+        // The copies of the earlier queries only tell which names are not those of tables.
+        let mut scoped = statement.write_after(&statement.with.cte_tables[..position], &write);
+        of_write(&mut scoped, visit);
+        let own = scoped.with.as_mut().map(|with| with.cte_tables.split_off(position));
+        scoped.with = write.with.zip(own).map(|(with, cte_tables)| With { cte_tables, ..with });
+        statement.writes.insert(position, scoped);
+    }
+    each_table_in(&mut statement.with, visit);
+    each_table_after(Some(&statement.with), &mut statement.query, visit);
+}
+
 fn of_table_command(command: &mut TableCommand, visit: Visit<'_>) {
     match command {
         TableCommand::CreateAs { table, query, order: _ } => {
@@ -97,6 +110,7 @@ fn of_table_command(command: &mut TableCommand, visit: Visit<'_>) {
         }
         TableCommand::Purge { drop, cascades: _ } => of_drop(drop, visit),
         TableCommand::Write(write) => of_write(write, visit),
+        TableCommand::With(statement) => of_writing_with(statement, visit),
         TableCommand::Comment { relation, .. } => visit(relation, Place::Existing),
         TableCommand::Copy { query, .. } => each_table(&mut **query, visit),
     }
@@ -173,6 +187,7 @@ fn of_catalog_command(command: &mut CatalogCommand, visit: Visit<'_>) {
         | CatalogCommand::CreateSchema { .. }
         | CatalogCommand::DropSchema { .. }
         | CatalogCommand::RenameSchema { .. }
+        | CatalogCommand::Named(_)
         | CatalogCommand::Use(_)
         | CatalogCommand::ShowIn(..)
         | CatalogCommand::CreateRole { .. }

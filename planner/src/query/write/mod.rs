@@ -5,12 +5,14 @@
 //! - `constraints`: CHECK and identity columns
 //! - `returning`: RETURNING
 //! - `syntax`: builds the queries of these clauses, which are then planned like any other
+//! - `with`: statements whose WITH clause changes rows
 
 mod change;
 mod constraints;
 mod returning;
 mod source;
 mod syntax;
+mod with;
 
 use std::sync::Arc;
 
@@ -23,7 +25,8 @@ pub(crate) use self::constraints::bind_check;
 use self::returning::Returning;
 use self::source::Source;
 pub(crate) use self::source::check_default;
-pub(crate) use self::syntax::{assignments, parameter_query};
+pub(crate) use self::syntax::{assignments, parameter_query, returning_query};
+pub(crate) use self::with::plan_writing_with;
 use super::mode::Planned;
 use super::{BATCH_PLAN, Explained, job_graph};
 use crate::catalog::{RelationKind, TableDefinition};
@@ -80,6 +83,9 @@ pub(crate) fn written_table(
     };
     let statement = match &write.verb {
         Verb::Insert(_, Some(_)) => "INSERT … ON CONFLICT",
+        Verb::Insert(_, None) if write.returning.is_empty() => {
+            "INSERT with a WITH that changes rows"
+        }
         Verb::Insert(_, None) => "INSERT … RETURNING",
         Verb::Update => "UPDATE",
         Verb::Delete if write.locked.is_some() => "SELECT … FOR UPDATE",
@@ -221,6 +227,8 @@ impl BoundWrite {
             returning: None,
             memory_budget_bytes: context.session.settings.job_settings().memory_budget_bytes,
             values: None,
+            earlier: Vec::new(),
+            query: None,
         };
         Ok(Self { plan, job: None, queries: Vec::new() })
     }

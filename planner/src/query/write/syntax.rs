@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use rainstorm_core::connector::DIALECT;
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{
     Assignment, AssignmentTarget, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
     ObjectName, ObjectNamePart, Query, Select, SelectItem, SetExpr, Spanned, Value,
 };
 
-use crate::catalog::{Relation, TableDefinition, undeclared};
+use crate::catalog::{Column, Relation, TableDefinition, undeclared};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::parse::snippet;
 use crate::resolve::{fill_default, resolve_insert};
@@ -56,18 +58,27 @@ pub(super) fn add_transient(
 ) {
     let own = table.columns.iter().filter(|column| column.metadata_key().is_none()).cloned();
     let carried = carried.iter().map(|field| undeclared(field.name(), field.data_type().clone()));
-    let mut columns: Vec<_> = own.chain(carried).collect();
+    add_rows(session, (rows.name(), rows.url()), own.chain(carried).collect(), table.dialect());
+}
+
+/// Adds a table of rows that exist only while a statement runs.
+pub(super) fn add_rows(
+    session: &mut Session,
+    (name, url): (&str, &str),
+    mut columns: Vec<Column>,
+    dialect: Dialect,
+) {
     for column in &mut columns {
         column.nullable = true;
     }
-    let options = [("path", rows.url()), ("format", "parquet"), (DIALECT, table.dialect().name())];
+    let options = [("path", url), ("format", "parquet"), (DIALECT, dialect.name())];
     session.temporary.put_relation(Relation::Table(Arc::new(TableDefinition {
-        name: rows.name().to_owned(),
+        name: name.to_owned(),
         columns,
         watermark: None,
         primary_key: Vec::new(),
         partitioned_by: Vec::new(),
-        connector: table.connector.clone(),
+        connector: DEFAULT_CONNECTOR.to_owned(),
         options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         temporary: true,
         comment: None,
@@ -167,5 +178,16 @@ pub(crate) fn parameter_query(write: &Write, values: impl Iterator<Item = Expr>)
         select.projection.extend(write.returning.iter().filter(has_parameter).cloned());
         select.projection.extend(values.zip(1..).map(|(it, n)| named(it, format!("value {n}"))));
         select.selection.clone_from(&write.filter);
+    })
+}
+
+/// Returns a query with the columns of RETURNING. It serves to infer the types of parameters, and must not
+/// be run.
+pub(crate) fn returning_query(write: &Write) -> Query {
+    let sql = format!("SELECT 1 FROM {}", as_target(&write.table.value, write));
+    query_of(write, &sql, |select| {
+        if !write.returning.is_empty() {
+            select.projection.clone_from(&write.returning);
+        }
     })
 }

@@ -40,10 +40,11 @@ impl SessionsService for SessionApi {
         let state = leader(&self.0)?.scripts.planner.sessions.get(&session);
         let state =
             state.ok_or_else(|| Status::not_found(format!("there is no session {session}")))?;
-        let settings = state.settings.changed();
+        let changed =
+            state.settings.changed().map(|(key, value)| (key.to_owned(), value.to_owned()));
         Ok(Response::new(proto::SessionState {
             temporary_objects: state.temporary.to_script(),
-            settings: settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            settings: changed.chain(state.settings.prepared_statements()).collect(),
         }))
     }
 

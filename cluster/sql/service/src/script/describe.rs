@@ -55,7 +55,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         }
         Step::Batch { analyzed: true, .. } | Step::AnalyzeJob { .. } => strings(PLAN_COLUMN),
         Step::Batch { query, .. } => Arc::clone(query.plan.schema().inner()),
-        Step::Write(write) if let Some(query) = &write.returning => {
+        Step::Write(write) if let Some(query) = write.result() => {
             Arc::clone(query.plan.schema().inner())
         }
         Step::Subscribe(it) => return announcement(&it.schema, None, false).map(Some),

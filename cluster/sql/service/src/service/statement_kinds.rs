@@ -23,8 +23,8 @@ pub(super) fn is_constant(statement: &StatementText) -> bool {
 /// a statement finishes before its warnings are delivered, so it must not wait for a job.
 pub(super) fn may_change_session(statement: &StatementText) -> bool {
     use Keyword::{
-        ABORT, ALTER, BEGIN, COMMIT, CREATE, DROP, END, MATERIALIZED, RESET, ROLLBACK, SET, START,
-        STATEMENT, TABLE, USE,
+        ABORT, ALTER, BEGIN, COMMIT, CREATE, DEALLOCATE, DROP, END, MATERIALIZED, PREPARE, RESET,
+        ROLLBACK, SET, START, STATEMENT, TABLE, USE,
     };
     match (statement.keyword(0), statement.keyword(1)) {
         (ALTER, MATERIALIZED) => {
@@ -33,7 +33,9 @@ pub(super) fn may_change_session(statement: &StatementText) -> bool {
         (CREATE, MATERIALIZED) | (BEGIN, STATEMENT) => false,
         (BEGIN | START | COMMIT | END | ROLLBACK | ABORT, _) => true,
         (CREATE, TABLE) => !may_be_unbounded(statement),
-        (first, _) => matches!(first, SET | RESET | USE | CREATE | DROP | ALTER),
+        (first, _) => {
+            matches!(first, SET | RESET | USE | CREATE | DROP | ALTER | PREPARE | DEALLOCATE)
+        }
     }
 }
 
@@ -43,6 +45,7 @@ pub(super) fn may_be_unbounded(statement: &StatementText) -> bool {
     use Keyword::{BEGIN, CREATE, EXECUTE, INSERT, SELECT};
     let first = statement.write_verb().unwrap_or(statement.keyword(0));
     matches!(first, INSERT | EXECUTE | BEGIN | CREATE) && has_keyword(statement, SELECT)
+        || first == EXECUTE && statement.names_statement()
 }
 
 pub(super) fn has_keyword(statement: &StatementText, keyword: Keyword) -> bool {
