@@ -1,6 +1,7 @@
 //! Parses the statements that only this protocol has. All others go to the planner.
 
-use rainstorm_planner::prepared::{StatementText, character_at, parse_boolean};
+use rainstorm_planner::error::SqlErrors;
+use rainstorm_planner::prepared::{NamedCommand, StatementText, character_at, parse_boolean};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
 use sqlparser::tokenizer::{Token, Word};
@@ -34,8 +35,8 @@ pub(super) enum Command {
     Fetch(String, Option<u64>),
     /// CLOSE of a cursor, or of all.
     Close(Option<String>),
-    /// DEALLOCATE of a prepared statement, or of all.
-    Deallocate(Option<String>),
+    /// PREPARE, EXECUTE or DEALLOCATE.
+    Named(NamedCommand),
     ResetAll,
     DiscardAll,
     CopyIn(TableColumns, Format),
@@ -86,6 +87,9 @@ impl Command {
             StatementError { position, ..errors.into() }
         })?;
         let parse = |sql: StatementText| {
+            if let Some(named) = NamedCommand::parse(&sql).map_err(SqlErrors::from)? {
+                return Ok(Self::Named(named));
+            }
             let tokens = if sql.is_query() { Vec::new() } else { sql.tokens().collect() };
             let command = Parser { sql: &sql, tokens, next: 0 }.command()?;
             Ok(command.unwrap_or(Self::Sql(sql)))
@@ -135,16 +139,8 @@ impl Parser<'_> {
             "SHOW" => return Ok(self.whole_setting().map(Command::Show)),
             "DECLARE" => self.declare()?,
             "FETCH" => self.fetch()?,
-            "PREPARE" => {
-                let error = StatementError::unsupported("PREPARE");
-                return Err(error.with_hint("use the prepared statements of a driver"));
-            }
             "MOVE" => return Err(StatementError::unsupported("MOVE")),
             "CLOSE" => Command::Close(self.name_or_all()?),
-            "DEALLOCATE" => {
-                self.accept("PREPARE");
-                Command::Deallocate(self.name_or_all()?)
-            }
             "DISCARD" if self.accept("ALL") => Command::DiscardAll,
             "COPY" => return self.copy(),
             _ => return Ok(None),

@@ -124,7 +124,7 @@ async fn answer(
             let query = query.insert(Query { remaining: commands.into_iter(), has_several });
             Box::pin(run(query, client)).await
         }
-        Frontend::Parse(parse) => Box::pin(extended.parse(parse, client)).await,
+        Frontend::Parse(parse) => Box::pin(Extended::parse(parse, client)).await,
         Frontend::Bind(bind) => extended.bind(bind, client),
         Frontend::Describe(describe) => {
             Box::pin(extended.describe(describe, following, client)).await

@@ -15,7 +15,6 @@ use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::Columns;
 use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
-use tokio::sync::Semaphore;
 
 use super::client::{Client, Following, Prepared, Started};
 use super::command::Command;
@@ -23,23 +22,13 @@ use super::cursor::Layout;
 use super::value::{Type, decode, is_binary};
 use super::wire::violation;
 
-/// The most prepared statements of a session, and the most memory that they take.
-const STATEMENTS_MAX: usize = 10_000;
-const STATEMENT_BYTES_MAX: usize = 64 << 20;
 /// The most portals of a session. Each may hold a running query.
 const PORTALS_MAX: usize = 16;
 
 /// The portals of a connection. The unnamed one has an empty name.
+#[derive(Default)]
 pub(super) struct Extended {
     portals: HashMap<String, Portal>,
-    /// The bytes that named statements may still take.
-    room: Arc<Semaphore>,
-}
-
-impl Default for Extended {
-    fn default() -> Self {
-        Self { portals: HashMap::new(), room: Arc::new(Semaphore::new(STATEMENT_BYTES_MAX)) }
-    }
 }
 
 /// A statement with the values of its parameters.
@@ -52,32 +41,22 @@ struct Portal {
 }
 
 impl Extended {
-    pub(super) async fn parse(&mut self, parse: Parse, client: &mut Client) -> Result<()> {
+    pub(super) async fn parse(parse: Parse, client: &mut Client) -> Result<()> {
         let name = parse.name.unwrap_or_default();
         if name.is_empty() {
             client.statements.remove("");
         }
-        if client.statements.contains_key(&name) {
-            let message = format!("prepared statement \"{name}\" already exists");
-            return Err(StatementError::new(sql_state::DUPLICATE_STATEMENT, message));
-        }
+        client.check_name_is_free(&name)?;
         let mut commands = Command::parse_all(&parse.query)?;
         if commands.len() > 1 {
             let message = "a prepared statement cannot contain several statements";
             return Err(StatementError::new(sql_state::SYNTAX_ERROR, message));
         }
         let command = commands.pop().unwrap_or(Command::Empty);
-        let parameters = parameter_types(&command, &parse.type_oids, client).await?;
-        let bytes = name.len() + parse.query.len() + size_of_val(&parameters[..]);
-        let bytes = bytes + command.sql().map_or(0, StatementText::memory_bytes);
-        let room = Arc::clone(&self.room).try_acquire_many_owned(bytes as u32).ok();
-        if !name.is_empty() && (room.is_none() || client.statements.len() >= STATEMENTS_MAX) {
-            let message = "this session has too many prepared statements";
-            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
-                .with_hint("close some, or run DEALLOCATE ALL"));
-        }
-        let statement = Prepared::new(command, parameters, room);
-        client.statements.insert(name, Arc::new(statement));
+        let declared =
+            parse.type_oids.iter().map(|oid| Type::of_oid(*oid)).collect::<Result<_>>()?;
+        let parameters = client.parameter_types(&command, declared).await?;
+        client.add_statement(name, command, parameters, parse.query.len())?;
         client.out.send(&ParseComplete::new())
     }
 
@@ -185,33 +164,6 @@ impl Extended {
             self.portals.clear();
         }
     }
-}
-
-/// Returns the declared types of the parameters, and infers the others.
-async fn parameter_types(
-    command: &Command,
-    oids: &[u32],
-    client: &mut Client,
-) -> Result<Vec<Type>> {
-    let mut types = oids.iter().map(|oid| Type::of_oid(*oid)).collect::<Result<Vec<_>>>()?;
-    let Some(sql) = command.sql() else { return Ok(types) };
-    types.resize(types.len().max(sql.parameter_count()), Type::UNKNOWN);
-    let inferred: Vec<_> = if !types.contains(&Type::UNKNOWN) {
-        Vec::new()
-    } else if super::catalog::answers(sql) {
-        super::catalog::oid_arrays(sql).into_iter().map(|number| (number, Type::OIDS)).collect()
-    } else {
-        let replaced = client.with_session_values(sql).await?;
-        let fields = client.session.parameter_types(replaced.as_ref().unwrap_or(sql)).await?;
-        fields.into_iter().map(|(number, field)| (number, Type::of_field(&field))).collect()
-    };
-    for (number, inferred) in inferred {
-        let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));
-        if let Some(declared) = declared.filter(|declared| **declared == Type::UNKNOWN) {
-            *declared = inferred;
-        }
-    }
-    Ok(types)
 }
 
 /// Returns the columns of a statement whose values are not known yet.

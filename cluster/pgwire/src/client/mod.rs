@@ -1,7 +1,9 @@
 //! The state of one client, and the commands that change it.
 
 mod implicit;
+mod named;
 mod notices;
+mod statements;
 mod transaction;
 
 use std::collections::HashMap;
@@ -11,7 +13,7 @@ use arrow::datatypes::{Field, Schema};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery};
 use rainstorm_base::sync::lock;
-use rainstorm_planner::prepared::{StatementText, Value};
+use rainstorm_planner::prepared::{NamedCommand, StatementText, Value};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::service::rows::{Columns, Execution};
@@ -19,7 +21,7 @@ use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub(super) use self::implicit::Following;
 use self::notices::Notices;
@@ -43,6 +45,8 @@ pub(super) struct Client {
     pub(super) out: Writer,
     /// The prepared statements. The unnamed one has an empty name.
     pub(super) statements: HashMap<String, Arc<Prepared>>,
+    /// The bytes that named statements may still take.
+    room: Arc<Semaphore>,
     /// Each cursor, and whether it outlives its transaction.
     cursors: HashMap<String, (Cursor, bool)>,
     block: Block,
@@ -81,6 +85,7 @@ impl Client {
             settings: Settings::default(),
             out,
             statements: HashMap::new(),
+            room: Arc::new(Semaphore::new(statements::STATEMENT_BYTES_MAX)),
             cursors: HashMap::new(),
             block: Block::default(),
             notices: Notices::default(),
@@ -131,6 +136,9 @@ impl Client {
                 let columns =
                     self.session.describe(replaced.as_ref().unwrap_or(sql), values).await?;
                 columns.map(|columns| without_values(columns, sql, values)).transpose()
+            }
+            Command::Named(NamedCommand::Execute(execute)) => {
+                Box::pin(self.describe_execute(execute, values)).await
             }
             Command::Fetch(name, _) => self.cursor_columns(name).map(Some),
             Command::Show(name) => Ok(Some(Columns::of_string(name))),
@@ -197,7 +205,9 @@ impl Client {
                 Box::pin(self.set(name, value.as_deref(), is_local)).await?;
                 if value.is_some() || is_local { "SET" } else { "RESET" }
             }
-            Command::Deallocate(name) => self.deallocate(name.as_deref()).map(|()| "DEALLOCATE")?,
+            Command::Named(named) => {
+                return Box::pin(self.start_named(named, values, following)).await;
+            }
             Command::ResetAll => Box::pin(self.reset_all()).await.map(|()| "RESET")?,
             Command::DiscardAll => Box::pin(self.discard_all()).await.map(|()| "DISCARD ALL")?,
             Command::Accepted(tag) => tag,
@@ -321,12 +331,6 @@ impl Client {
         Ok(())
     }
 
-    fn deallocate(&mut self, name: Option<&str>) -> Result<()> {
-        name.map(|name| self.statement(name)).transpose()?;
-        self.statements.retain(|kept, _| name.is_some_and(|name| name != kept));
-        Ok(())
-    }
-
     async fn reset_all(&mut self) -> Result<()> {
         for reset in StatementText::split("RESET")? {
             self.session.execute(&reset, &[]).await?;
@@ -346,14 +350,6 @@ impl Client {
 }
 
 impl Prepared {
-    pub(super) fn new(
-        command: Command,
-        parameters: Vec<Type>,
-        room: Option<OwnedSemaphorePermit>,
-    ) -> Self {
-        Self { command, parameters, _room: room, described: Mutex::default() }
-    }
-
     /// Notes the columns that the client is told.
     pub(super) fn remember(&self, columns: Option<&Columns>) {
         *lock(&self.described) = Some(types_of(columns));

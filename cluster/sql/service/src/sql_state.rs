@@ -31,7 +31,9 @@ pub const SERIALIZATION_FAILURE: &str = "40001";
 pub const DEADLOCK: &str = "40P01";
 pub const PERMISSION_DENIED: &str = "42501";
 pub const SYNTAX_ERROR: &str = "42601";
+pub const UNDEFINED_COLUMN: &str = "42703";
 pub const WRONG_OBJECT_TYPE: &str = "42809";
+pub const UNDEFINED_TABLE: &str = "42P01";
 pub const DUPLICATE_CURSOR: &str = "42P03";
 pub const DUPLICATE_STATEMENT: &str = "42P05";
 pub const OUT_OF_MEMORY: &str = "53200";
@@ -48,8 +50,8 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
     match code {
         SqlErrorCode::Parse => SYNTAX_ERROR,
         SqlErrorCode::UnknownVariable => "42P02",
-        SqlErrorCode::UnknownTable => "42P01",
-        SqlErrorCode::UnknownColumn => "42703",
+        SqlErrorCode::UnknownTable => UNDEFINED_TABLE,
+        SqlErrorCode::UnknownColumn => UNDEFINED_COLUMN,
         SqlErrorCode::UnknownFunction => "42883",
         SqlErrorCode::Ambiguous => "42702",
         SqlErrorCode::Type => "42804",

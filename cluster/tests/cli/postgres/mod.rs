@@ -16,6 +16,7 @@ mod queries;
 mod raw;
 mod schemas;
 mod server;
+mod statements;
 mod tools;
 mod transactions;
 mod unbounded;

@@ -112,5 +112,5 @@ macro_rules! families {
     };
 }
 
-families!(aggregates arrays casts conditions dates formatting intervals json literals names numbers queries
-    regexp reports schemas sessions statements strings transactions windows);
+families!(aggregates arrays casts conditions dates formatting intervals json literals names numbers prepared queries
+    regexp reports schemas sessions statements strings transactions windows writing_with);

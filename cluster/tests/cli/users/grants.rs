@@ -208,3 +208,27 @@ async fn a_user_replaces_only_own_views_and_only_with_what_is_granted() {
     denied(&nan, "sources", &[source, "SHOW SOURCES"]).await;
     assert_eq!(rows(&nan, "SELECT * FROM own").await, ["2"]);
 }
+
+#[tokio::test]
+async fn execute_and_each_write_in_with_need_the_present_privileges() {
+    let (cluster, ada, nan) = shop().await;
+    let emptied = "WITH gone AS (DELETE FROM notes) SELECT 1";
+    let prepared = format!("PREPARE empty AS {emptied}; PREPARE read AS SELECT words FROM notes");
+    nan.batch_execute(&prepared).await.unwrap();
+    denied(&nan, "no DELETE privilege", &[emptied, "EXECUTE empty"]).await;
+    let ran =
+        command_of(&cluster, "nan", &["sql", "-c", &format!("{prepared}; EXECUTE empty")]).await;
+    assert!(ran.stderr.contains("no DELETE privilege"), "{}", ran.stderr);
+
+    ada.batch_execute("GRANT DELETE ON notes TO nan").await.unwrap();
+    let copied =
+        "WITH gone AS (DELETE FROM notes RETURNING *) INSERT INTO notes SELECT * FROM gone";
+    denied(&nan, "no INSERT privilege", &[copied]).await;
+    let peeked = "WITH gone AS (DELETE FROM notes RETURNING (SELECT total FROM payroll)) SELECT 1";
+    denied(&nan, "no SELECT privilege on 'payroll'", &[peeked]).await;
+    assert_eq!(rows(&nan, "EXECUTE read").await, ["a"]);
+    assert_eq!(rows(&nan, "EXECUTE empty").await, ["1"]);
+
+    ada.batch_execute("REVOKE SELECT ON notes FROM nan").await.unwrap();
+    denied(&nan, "no SELECT privilege", &["EXECUTE read"]).await;
+}

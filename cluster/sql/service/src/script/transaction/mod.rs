@@ -4,6 +4,7 @@
 //! - `steps`: BEGIN, COMMIT, ROLLBACK and savepoints
 //! - `implicit`: the transactions of the messages and batches of PostgreSQL clients
 //! - `table_locks`: LOCK TABLE, and the locks of TRUNCATE, DROP and jobs
+//! - `statement`: makes a statement with several writes atomic
 //! - `reading`: what the statements of a transaction see
 //! - `state`: one transaction
 //! - `locks`: the locks that it holds until it ends
@@ -12,6 +13,7 @@ pub(crate) mod implicit;
 pub(in crate::script) mod locks;
 mod reading;
 pub(in crate::script) mod state;
+pub(in crate::script) mod statement;
 mod steps;
 mod table_locks;
 

@@ -12,6 +12,7 @@
 //! - `isolation`: waits for the locks of transactions, and finds conflicts
 //! - `sequences`: the values of identity columns
 //! - `writer`: locks the table, and commits
+//! - `parts`: statements whose WITH clause changes rows
 //! - `values`: repeats an INSERT … VALUES without planning it
 //! - `restored`: keeps a restored script from writing twice
 
@@ -21,6 +22,7 @@ mod errors;
 mod isolation;
 mod keys;
 pub(crate) mod locks;
+mod parts;
 mod queries;
 mod restored;
 pub(crate) mod sequences;
@@ -43,7 +45,7 @@ use tokio::sync::mpsc;
 use self::changes::Collected;
 pub(in crate::script) use self::errors::commit_failed;
 use self::queries::job_rows;
-use self::writer::{Prepared, Writer, confirmation};
+use self::writer::{Outcome, Prepared, Writer, confirmation};
 pub(in crate::script) use self::writer::{flush_versions, offload};
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
@@ -68,15 +70,17 @@ impl ScriptRun {
         }
         let apply = async {
             let _permit = self.scripts.statements.queries.admit(self.user.as_ref())?;
+            if plan.has_parts() {
+                return self.write_parts(plan, timeout, events).boxed().await;
+            }
             let prepare = self.prepare_write(plan, (number, job), events).boxed();
             let (writer, mut prepared) = self.waiting(timeout, events, prepare).await?;
-            let outcome =
-                (prepared.count, prepared.replaced, std::mem::take(&mut prepared.returned));
+            let outcome = std::mem::take(&mut prepared.outcome);
             // From here on, a timeout must not report a statement as failed that has been committed.
             writer.commit(prepared).await?.inspect(|_| self.note_write());
             Ok::<_, Stop>((writer, outcome))
         };
-        let (writer, (count, replaced, returned)) = match self.transaction() {
+        let (writer, Outcome { count, replaced, returned }) = match self.transaction() {
             Some(transaction) => {
                 let _turn = transaction.turn.lock().await;
                 transaction.check_not_aborted()?;
@@ -101,7 +105,7 @@ impl ScriptRun {
             progress.job_id = unique_id().to_string();
         }
         send(events, Event::Progress(progress)).await?;
-        if let Some(query) = &writer.plan.returning {
+        if let Some(query) = writer.plan.result() {
             let schema = Arc::new(with_shown_zone(query.plan.schema().inner(), zone));
             show(events, schema, returned.rows).await?;
         }

@@ -1,5 +1,6 @@
 //! Runs the queries of a statement that changes rows.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -31,12 +32,14 @@ pub(super) const CONSUMER: &str = "Write";
 pub(super) type Rows = BoxStream<'static, Result<RecordBatch>>;
 
 /// What the queries of one statement share.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Queries {
     /// It has the rows of the statement's managed relations.
     pub(super) context: ConnectorContext,
     pub(super) memory: Arc<MemoryBudget>,
     pub(super) notes: Arc<Mutex<InputNotes>>,
+    /// The `path` and the rows of each part of a WITH clause that has run. Each has at least one batch.
+    pub(super) parts: Vec<(String, Vec<RecordBatch>)>,
     skipped_rows: Arc<AtomicU64>,
     /// The last report of the statement's job.
     progress: Arc<Mutex<Progress>>,
@@ -63,6 +66,7 @@ impl Queries {
             context,
             memory: Arc::new(MemoryBudget::in_process(memory_budget_bytes)),
             notes: Arc::default(),
+            parts: Vec::new(),
             skipped_rows: Arc::default(),
             progress: Arc::default(),
         }
@@ -83,11 +87,18 @@ impl Queries {
     ) -> Result<Rows> {
         let mut context = self.context.clone();
         let mut sources = context.storage.extension::<StatementRows>().cloned().unwrap_or_default();
+        let parts = self.parts.iter().map(|(url, rows)| (url.as_str(), &rows[..]));
+        let tables: HashMap<_, _> = transients
+            .iter()
+            .map(|(transient, rows)| (transient.url(), *rows))
+            .chain(parts)
+            .collect();
         let marked = map_tables(query, |scan| {
-            let is_scanned = |it: &&(Transient, _)| {
-                scan.options.get("path").is_some_and(|path| path == it.0.url())
-            };
-            if let Some((transient, rows @ [first, ..])) = transients.iter().find(is_scanned) {
+            let found =
+                scan.options.get("path").and_then(|path| tables.get_key_value(path.as_str()));
+            if let Some((&url, &rows)) = found
+                && let Some(first) = rows.first()
+            {
                 let relation = Arc::new(Definition {
                     name: scan.table.clone(),
                     options: scan.options.clone(),
@@ -97,9 +108,7 @@ impl Queries {
                     kind_column: None,
                     is_log: false,
                 });
-                sources
-                    .0
-                    .insert(transient.url().to_owned(), Arc::new(snapshot_of(&relation, rows)));
+                sources.0.insert(url.to_owned(), Arc::new(snapshot_of(&relation, rows)));
                 let mark =
                     ManagedScan { relation, reads: Reads::Rows, indexes: Vec::new(), files: None };
                 mark.add_to(&mut scan.options);

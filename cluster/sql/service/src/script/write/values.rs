@@ -174,7 +174,7 @@ impl Scripts {
             if is_tiny { prepare.await } else { offload(prepare).await }
         };
         let prepared = self.statements.with_timeout(plan.timeout, prepare.boxed()).await?;
-        let count = prepared.count;
+        let count = prepared.outcome.count;
         let at = writer.commit(prepared).await?.unwrap_or_default();
         floor.raise(at);
         Ok(Some(Inserted { count, message: confirmation(&plan.write, count), at }))

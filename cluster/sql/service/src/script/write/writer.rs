@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use arrow::compute::filter_record_batch;
+use futures::stream::BoxStream;
 use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_engine::batch_query::tables_of;
 use rainstorm_engine::connector::ConnectorContext;
@@ -44,16 +46,23 @@ pub(super) struct Writer {
 }
 
 /// What keeps the rows from changing on which a statement depends.
+#[derive(Default)]
 pub(super) struct Guards {
     _keys: Option<LockedKeys>,
-    _tables: Locks,
+    _tables: Option<Locks>,
 }
 
 /// A statement that only has to be committed.
 pub(super) struct Prepared {
-    write: Write,
+    pub(super) write: Write,
     written: WrittenRows,
     guards: Guards,
+    pub(super) outcome: Outcome,
+}
+
+/// What a statement reports to its client.
+#[derive(Default)]
+pub(super) struct Outcome {
     /// The number of affected rows.
     pub(super) count: u64,
     /// The number of rows whose keys it has given to other existing rows.
@@ -64,7 +73,8 @@ pub(super) struct Prepared {
 
 /// Locks the table of a statement that chooses among its rows, and the other tables that it reads.
 pub(super) async fn lock_alone(timeline: &Arc<Timeline>, plan: &mut WritePlan) -> Result<Guards> {
-    let mut tables = vec![(Arc::clone(&plan.table), Access::Update)];
+    let mut tables: Vec<_> =
+        plan.writes().map(|write| (Arc::clone(&write.table), Access::Update)).collect();
     let scans: Vec<_> = plan.queries_mut().into_iter().flat_map(|it| tables_of(it)).collect();
     for scan in scans {
         let read = ManagedScan::of(&scan.options)?.map(|mark| mark.relation);
@@ -72,14 +82,19 @@ pub(super) async fn lock_alone(timeline: &Arc<Timeline>, plan: &mut WritePlan) -
         tables.extend(read.map(|table| (table, Access::Read)));
     }
     let locks = timeline.lock(&tables).await?;
-    if plan.table.key.is_empty() && timeline.is_being_overwritten(plan.table.url()) {
+    let is_overwritten = |write: &&WritePlan| {
+        write.kind.reads_table()
+            && write.table.key.is_empty()
+            && timeline.is_being_overwritten(write.table.url())
+    };
+    if let Some(write) = plan.writes().find(is_overwritten) {
         return Err(Error::Invalid(format!(
             "cannot update or delete rows of '{}' while an INSERT OVERWRITE replaces them; try again \
              when it has finished",
-            plan.table.name
+            write.table.name
         )));
     }
-    Ok(Guards { _keys: None, _tables: locks })
+    Ok(Guards { _keys: None, _tables: Some(locks) })
 }
 
 impl Writer {
@@ -119,7 +134,10 @@ impl Writer {
                 let rows = self.queries.run(source, &[]).await?;
                 self.collect_inserted(rows).await
             }
-            (None, Some(change)) => self.collect_changed(change).await,
+            (None, Some(change)) => {
+                let found = self.queries.run(&change.query, &[]).await?;
+                self.collect_changed(change, found).await
+            }
             (None, None) => Err(Error::Internal("an INSERT has no rows".to_owned()).into()),
         }
     }
@@ -145,10 +163,14 @@ impl Writer {
         Ok(changes.finish().await?)
     }
 
-    async fn collect_changed(&self, change: &ChangeQuery) -> Result<Collected, Stop> {
+    /// Collects the changes of the rows that the query of an UPDATE or a DELETE has found.
+    pub(super) async fn collect_changed(
+        &self,
+        change: &ChangeQuery,
+        mut found: BoxStream<'_, Result<RecordBatch>>,
+    ) -> Result<Collected, Stop> {
         let mut changes = Changes::new(&self.plan, &self.queries);
         let mut seen = KeySet::new(&self.queries.memory)?;
-        let mut found = self.queries.run(&change.query, &[]).await?;
         while let Some(mut rows) = found.try_next().await? {
             if !change.identity.is_empty() {
                 // A row that joins several others changes once.
@@ -190,7 +212,7 @@ impl Writer {
             Some(hashes) => Some(key_locks.lock(hashes).await),
             None => None,
         };
-        Ok(Guards { _keys: keys, _tables: tables })
+        Ok(Guards { _keys: keys, _tables: Some(tables) })
     }
 
     /// Returns the keys that an INSERT writes, or `None` if they are too many or not known yet.
@@ -252,7 +274,12 @@ impl Writer {
             }
         }
         let write = Write { parts, is_update: !rows.removed.is_empty(), notes: Vec::new() };
-        Ok(Prepared { write, written: rows.written, guards, count: rows.count, replaced, returned })
+        Ok(Prepared {
+            write,
+            written: rows.written,
+            guards,
+            outcome: Outcome { count: rows.count, replaced, returned },
+        })
     }
 
     /// Commits the changes, and returns their timestamp. In a transaction it only keeps them.
@@ -312,6 +339,7 @@ pub(in crate::script) fn offload<T: Send + 'static>(
 /// Returns the message that a client shows after a statement.
 pub(super) fn confirmation(plan: &WritePlan, count: u64) -> String {
     match plan.kind {
+        _ if plan.query.is_some() => format!("SELECT {count}"),
         WriteKind::Update | WriteKind::Delete | WriteKind::Lock => {
             format!("{} {count}", plan.kind.verb())
         }
