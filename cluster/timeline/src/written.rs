@@ -257,7 +257,7 @@ mod tests {
         let mut watch = writes.watch();
         for hash in 0..1000 {
             drop(writes.committing(vec![rows(1, [hash])]));
-            watch = writes.watch();
+            drop(std::mem::replace(&mut watch, writes.watch()));
             assert!(lock(&writes.0).rows <= 3);
         }
         drop(watch);
