@@ -65,8 +65,13 @@ impl FramedCall {
                 self.has_months() && matches!(name, "first_value" | "last_value" | "nth_value")
             }
         };
+        is_needed.then(|| self.over_partition())
+    }
+
+    /// Returns the fallback function, which gets all rows of a partition at once.
+    pub fn over_partition(self) -> WindowFunctionDefinition {
         let signature = Signature::variadic_any(Volatility::Immutable);
-        is_needed.then(|| Arc::new(WindowUDF::from(Fallback(self, signature))).into())
+        Arc::new(WindowUDF::from(Fallback(self, signature))).into()
     }
 
     fn has_months(&self) -> bool {
@@ -194,7 +199,7 @@ struct Evaluator {
 #[derive(Debug)]
 enum Function {
     Aggregate(Box<AggregateFunctionExpr>),
-    /// Takes one value of a frame.
+    /// Takes one value of a frame, or of the partition.
     Pick(Box<dyn PartitionEvaluator>),
 }
 
@@ -204,6 +209,11 @@ impl PartitionEvaluator for Evaluator {
             return Ok(new_empty_array(self.call.output.data_type()));
         }
         let (args, rest) = values.split_at(values.len() - self.call.order.len() - 1);
+        if let Function::Pick(shift) = &mut self.function
+            && !shift.uses_window_frame()
+        {
+            return shift.evaluate_all(args, rows);
+        }
         let frames = self.call.frames(&rest[1..], rows)?;
         let results = match &mut self.function {
             Function::Aggregate(aggregate) => {

@@ -7,7 +7,7 @@ use arrow::datatypes::FieldRef;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
-use datafusion::logical_expr::expr::{WindowFunction, WindowFunctionParams};
+use datafusion::logical_expr::expr::{NullTreatment, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
 };
@@ -68,6 +68,14 @@ fn key_name(place: usize, schema: &DFSchema) -> String {
     name
 }
 
+/// Returns whether a call is LEAD or LAG with IGNORE NULLS. Row by row, DataFusion loses count of the
+/// values after a NULL, and does not wait for those of the next batch.
+fn skips_nulls(call: &WindowFunction, input: &DFSchema) -> Result<bool> {
+    Ok(call.params.null_treatment == Some(NullTreatment::IgnoreNulls)
+        && matches!(call.fun.name(), "lead" | "lag")
+        && !call.params.args[0].get_type(input)?.is_null())
+}
+
 fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {
     let Expr::WindowFunction(call) = &expr else { return Ok(expr) };
     let options = |it: &SortExpr| SortOptions::new(!it.asc, it.nulls_first);
@@ -78,7 +86,12 @@ fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {
         order: call.params.order_by.iter().map(options).collect(),
         output: expr.to_field(input)?.1,
     };
-    let Some(fun) = reframed.stand_in() else { return Ok(expr) };
+    let fun = if skips_nulls(call, input)? {
+        Some(reframed.over_partition())
+    } else {
+        reframed.stand_in()
+    };
+    let Some(fun) = fun else { return Ok(expr) };
     let mut params = call.params.clone();
     params.args.push(params.filter.take().map_or_else(|| lit(true), |filter| *filter));
     params.args.extend(params.order_by.iter().map(|sort| sort.expr.clone()));
