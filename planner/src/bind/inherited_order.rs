@@ -149,15 +149,24 @@ fn missing_order(call: &mut Expr) -> Option<&mut Vec<SortExpr>> {
     }
 }
 
-/// Gives the calls of an aggregation or a window the order of their input.
-fn with_ordered_calls(node: LogicalPlan) -> Result<LogicalPlan> {
-    let mut calls = match &node {
+fn calls_of(node: &LogicalPlan) -> Vec<Expr> {
+    match node {
         LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.clone(),
         LogicalPlan::Window(window) => window.window_expr.clone(),
-        _ => return Ok(node),
-    };
-    let needs_order = calls.iter_mut().any(|call| missing_order(call).is_some());
-    let input = needs_order.then(|| ordered(node.inputs()[0])).transpose()?.flatten();
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether the result of a node depends on the order of its input.
+pub(super) fn shows_order(node: &LogicalPlan) -> bool {
+    matches!(node, LogicalPlan::Limit(_))
+        || calls_of(node).iter_mut().any(|call| missing_order(call).is_some())
+}
+
+/// Gives the calls of an aggregation or a window the order of their input.
+fn with_ordered_calls(node: LogicalPlan) -> Result<LogicalPlan> {
+    let mut calls = calls_of(&node);
+    let input = shows_order(&node).then(|| ordered(node.inputs()[0])).transpose()?.flatten();
     let Some(Ordered { plan, keys }) = input else { return Ok(node) };
     let (names, input) = (NamePreserver::new_for_projection(), Arc::new(plan));
     for call in &mut calls {

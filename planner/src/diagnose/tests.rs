@@ -163,7 +163,6 @@ fn columns_and_positions_have_a_place() {
 fn what_is_not_supported_is_named_in_sqls_words() {
     insta::assert_snapshot!(all(&[
         "SELECT l.id FROM l LEFT JOIN r ON RANDOM() < 0.5 OR EXISTS (SELECT 1 FROM p WHERE p.id = l.id + r.id)",
-        "SELECT id, u FROM p LEFT JOIN UNNEST(a) AS t(u) ON u > 1",
         "SELECT ar[2].p FROM l",
         "SELECT * FROM series(1, 3)",
         "SELECT UNNEST(ROW(k, v)) FROM l",
@@ -312,7 +311,7 @@ const REFUSED: &[&str] = &[
     "SELECT a['x'] FROM p",
     "SELECT X'0G' FROM p",
     "SELECT id FROM p WHERE UNNEST(a) = 1",
-    "SELECT * FROM p, UNNEST(a, a) WITH ORDINALITY AS q(u, v, o)",
+    "SELECT * FROM p, UNNEST(a, k) WITH ORDINALITY AS q(u, v, o)",
     "SELECT sum(v) IGNORE NULLS FROM p",
     "SELECT sum(x => 1), lower(x => k) FROM p",
     "SELECT a -> 'x' FROM p",

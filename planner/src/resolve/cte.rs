@@ -18,6 +18,9 @@ use crate::visit::{visit, visit_expressions};
 impl Resolver<'_> {
     /// Resolves a WITH query, and brings it into scope.
     pub(super) fn cte(&mut self, cte: &mut Cte, recursive: bool, outer: Option<&Scope<'_>>) {
+        for scope in outer.into_iter().flat_map(Scope::chain) {
+            scope.relations.iter().for_each(|relation| relation.is_seen_by_with.set(true));
+        }
         let Query { with, body, order_by, limit_clause, fetch, .. } = &mut *cte.query;
         let columns = match &mut **body {
             SetExpr::SetOperation { op: SetOperator::Union, left, right, .. } if recursive => {

@@ -25,7 +25,7 @@ use super::desugar::functions::{
 };
 use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
-use super::desugar::{frame, json, tuples};
+use super::desugar::{frame, json, tuples, whole_row};
 use super::flink_functions::refuse_function;
 use super::names::{column_of_relation, of_merged};
 use super::postgres::take_resolved_mark;
@@ -128,6 +128,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                 self.resolver.function_name(function);
                 self.resolver.python_call(function);
                 self.resolver.distinct_rows(function);
+                whole_row::count_matched(function, self.scope);
                 self.resolver.of_single_values(function);
                 quote_unit(function);
                 self.resolver.errors.extend(frame::of_call(function).err());

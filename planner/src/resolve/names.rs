@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use arrow::datatypes::{DataType, Fields};
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{AccessExpr, Expr, Ident, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -12,20 +13,63 @@ use super::expression::with_fields;
 use super::scope::{Match, OutputColumn, Scope};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::types::type_sql;
-use crate::visit::visit_expressions;
+use crate::visit::{change_expressions, visit_expressions};
 
-/// The maximum number of query levels between an outer reference and its relation. DataFusion
-/// decorrelates only references to the immediately enclosing query.
-const MAX_LEVEL: usize = 1;
-
-/// Qualifies a column that USING has merged. DataFusion would find it ambiguous in predicates.
+/// Qualifies a column that DataFusion would find ambiguous: one that USING has merged, or an outer
+/// column whose name a further enclosing query has too.
 pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
+    if matches!(scope.find(&name.value), Match::None) {
+        return of_enclosing(name, scope);
+    }
     if let Some(key) = scope.keys.iter().rfind(|key| key.name == name.value) {
         return key.value(scope, name.span);
     }
     let relation = scope.merged_from(&name.value)?.to_owned();
     let relation = Ident { value: relation, ..name.clone() };
     Some(Expr::CompoundIdentifier(vec![relation, name.clone()]))
+}
+
+/// Qualifies the columns in the arguments of UNNEST that an enclosing query has too. DataFusion looks
+/// for them in both queries at once.
+pub(super) fn qualify_lateral(arguments: &mut Vec<Expr>, scope: &Scope<'_>) {
+    let is_query = |part: &Expr| match part {
+        Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    if scope.outer.is_none() || visit_expressions(arguments, is_query).is_break() {
+        return;
+    }
+    change_expressions(arguments, |part| {
+        if let Expr::Identifier(name) = part
+            && let Some(qualified) = of_enclosing(name, scope)
+        {
+            *part = qualified;
+        }
+    });
+}
+
+/// Qualifies an ambiguous column of any level, unless the name of its relation is hidden.
+fn of_enclosing(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
+    let has_column = |scope: &&Scope<'_>| !matches!(scope.find(&name.value), Match::None);
+    let mut owners = scope.chain().filter(has_column);
+    let owner = owners.next().filter(|owner| owner.aliases.exact(&name.value).is_none())?;
+    let qualified = of_merged(name, owner).or_else(|| {
+        owners.next()?;
+        let mut relations = owner.relations.iter();
+        let relation = relations.find(|relation| relation.columns.exact(&name.value).is_some())?;
+        let qualifier = Ident { value: relation.qualifier.clone()?, ..name.clone() };
+        Some(Expr::CompoundIdentifier(vec![qualifier, name.clone()]))
+    })?;
+    let is_hidden = |part: &Expr| {
+        let Expr::CompoundIdentifier(names) = part else { return ControlFlow::Continue(()) };
+        let hides = |scope: &Scope<'_>| {
+            let first = &names[0].value;
+            scope.is_open() || scope.relation(first).is_some() || scope.find(first).one().is_some()
+        };
+        let mut inner = scope.chain().take_while(|scope| !has_column(scope));
+        if inner.any(hides) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    visit_expressions(&qualified, is_hidden).is_continue().then_some(qualified)
 }
 
 impl Resolver<'_> {
@@ -148,6 +192,13 @@ impl Resolver<'_> {
             first.value.clone_from(qualifier);
         }
         let Some(found) = relation.columns.find(&column.value).one() else {
+            if relation.marker().is_some_and(|marker| marker == column.value) {
+                relation.needs_marker.set(true);
+                if is_column {
+                    mark_relation(expr);
+                }
+                return None;
+            }
             if !relation.columns.open {
                 let message = format!("'{first}' has no column '{}'", column.value);
                 let names = relation.columns.names().collect();
@@ -169,9 +220,9 @@ impl Resolver<'_> {
         found
     }
 
-    /// Rejects an outer reference that is too many levels up. It would bind and then fail later.
+    /// Rejects a reference to a query beyond the directly enclosing one, before version 4.
     fn check_level(&mut self, level: usize, name: &Ident) {
-        if level > MAX_LEVEL {
+        if level > 1 && !self.corrects_relations() {
             let message = format!(
                 "a reference to '{}' more than one query level up is not supported",
                 name.value
@@ -181,9 +232,17 @@ impl Resolver<'_> {
         }
     }
 
-    /// Rejects `column IN (SELECT …)` in a subquery if the column belongs to the outer query.
-    /// DataFusion would join the two inner queries on it.
+    /// Returns whether whole rows and outer references follow version 4 of SQL semantics.
+    pub(super) fn corrects_relations(&self) -> bool {
+        self.context.semantics().version >= SemanticsVersion::V4
+    }
+
+    /// Rejects `column IN (SELECT …)` in a subquery if the column belongs to the outer query, before
+    /// version 4.
     pub(super) fn no_outer_operand(&mut self, operand: &Expr, scope: &Scope<'_>) {
+        if self.corrects_relations() {
+            return;
+        }
         let found = visit_expressions(operand, |part| {
             let name = match part {
                 Expr::Identifier(name) => name,

@@ -127,12 +127,19 @@ pub(super) fn written_out(item: SelectItem, scope: &Scope<'_>) -> Vec<SelectItem
                         .then(|| star::of_one(relation, name.span()))
                         .flatten()
                 }
-                _ => fields_of(&path, scope).or_else(|| for_binding(path, options, scope)),
+                _ => (fields_of(&path, scope).or_else(|| of_outer(&path, scope)))
+                    .or_else(|| for_binding(path, options, scope)),
             }
         }
         _ => None,
     };
     items.unwrap_or_else(|| vec![item])
+}
+
+/// Expands `relation.*` for a relation of an enclosing query, which DataFusion does not look for.
+fn of_outer(path: &[Ident], scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
+    let [name] = path else { return None };
+    star::of_one(scope.chain().find_map(|scope| scope.relation(&name.value))?, name.span)
 }
 
 /// Rewrites FETCH FIRST n ROWS ONLY to LIMIT n.

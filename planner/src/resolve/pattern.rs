@@ -43,7 +43,7 @@ impl Resolver<'_> {
         let variable = |name| RelationScope {
             qualifier: Some(name),
             columns: rows.clone(),
-            is_function: false,
+            ..RelationScope::default()
         };
         let relations = variables_of(pattern).into_iter().map(variable).collect();
         let variables = Scope { relations, ..Scope::default() };

@@ -7,13 +7,15 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
-use super::desugar::using;
+use super::desugar::{using, whole_row};
 use super::flink_functions::refuse_table_function;
+use super::names::qualify_lateral;
 use super::scope::{Columns, RelationScope, Scope};
 use super::star::{self, StarColumn};
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
+use crate::inspect::free_name;
 use crate::parse::names::window_function;
 use crate::session::QueryContext;
 use crate::table_options::check_hint;
@@ -26,8 +28,10 @@ impl Resolver<'_> {
         table: &mut TableWithJoins,
         scope: &mut Scope<'_>,
     ) -> Vec<StarColumn> {
+        let first = scope.relations.len();
         let mut shown = self.table_factor(&mut table.relation, scope);
         for join in &mut table.joins {
+            let left = first..scope.relations.len();
             let right = self.table_factor(&mut join.relation, scope);
 
             if let Some(constraint) = constraint(&mut join.join_operator) {
@@ -37,6 +41,9 @@ impl Resolver<'_> {
                 self.expressions(match_condition, scope);
             }
             shown = self.joined(join, shown, right, scope);
+            if self.corrects_relations() {
+                whole_row::note_padding(join, left, scope);
+            }
         }
         if !table.joins.is_empty() {
             let joined = table.joins.iter_mut().map(|join| &mut join.relation);
@@ -50,7 +57,7 @@ impl Resolver<'_> {
     fn join_constraint(&mut self, constraint: &mut JoinConstraint, scope: &mut Scope<'_>) {
         match constraint {
             JoinConstraint::On(expr) => {
-                self.expressions(expr, scope);
+                self.clause(expr, scope);
                 self.reject_aggregates(expr, "ON");
             }
             JoinConstraint::Using(names) => {
@@ -74,6 +81,9 @@ impl Resolver<'_> {
     ) -> Vec<StarColumn> {
         let span = factor.span();
         self.python_rows(factor).into_iter().for_each(|rows| *factor = rows);
+        if !matches!(factor, TableFactor::NestedJoin { .. } | TableFactor::MatchRecognize { .. }) {
+            self.prepare_rows(factor, scope);
+        }
         let returned = self.function_in_from(factor, scope);
         let is_function = returned.is_some();
         let is_refused = refuse_table_function(factor).is_some();
@@ -104,17 +114,12 @@ impl Resolver<'_> {
                 return self.table_with_joins(table_with_joins, scope);
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
-                let mut inner = Scope { outer: scope.outer, ..Scope::default() };
-                self.table_with_joins(table_with_joins, &mut inner);
-                self.errors
-                    .extend((!inner.keys.is_empty()).then(|| using::unsupported_using(span)));
-                let mut columns = Columns::default();
-                inner.relations.iter().for_each(|relation| columns.extend(&relation.columns));
-                (None, columns, alias)
+                (None, self.named_join(table_with_joins, scope, span), alias)
             }
-            TableFactor::UNNEST { array_exprs, alias, .. } => {
+            TableFactor::UNNEST { array_exprs, alias, with_ordinality, .. } => {
                 let types = array_exprs.iter_mut().map(|it| self.typed_expression(it, scope));
-                name_elements(&types.collect::<Vec<_>>(), alias);
+                name_elements(&types.collect::<Vec<_>>(), *with_ordinality, alias);
+                qualify_lateral(array_exprs, scope);
                 (None, returned.unwrap_or_else(Columns::open), alias)
             }
             TableFactor::MatchRecognize { alias, .. } => (None, matches, alias),
@@ -131,9 +136,50 @@ impl Resolver<'_> {
             | TableFactor::XmlTable { .. }
             | TableFactor::SemanticView { .. } => (None, Columns::open(), &mut None),
         };
-        let columns = self.settled(columns, alias.as_mut());
-        let relation = self.aliased(qualifier, columns, alias.as_ref());
+        let mut columns = self.settled(columns, alias.as_mut());
+        if let Some(alias) = alias.as_mut().filter(|_| is_function) {
+            name_apart(&mut columns, alias);
+        }
+        let mut relation = self.aliased(qualifier, columns, alias.as_ref());
+        self.rename_if_hiding(&mut relation, alias, scope);
         self.add_to_scope(RelationScope { is_function, ..relation }, scope, span)
+    }
+
+    /// Resolves the inside of `(joins) AS name`, and returns its columns.
+    fn named_join(
+        &mut self,
+        tables: &mut TableWithJoins,
+        scope: &Scope<'_>,
+        span: Span,
+    ) -> Columns {
+        let mut inner = Scope { outer: scope.outer, ..Scope::default() };
+        self.table_with_joins(tables, &mut inner);
+        self.errors.extend((!inner.keys.is_empty()).then(|| using::unsupported_using(span)));
+        whole_row::add_nested_markers(tables, &inner, self.context.functions);
+        let mut columns = Columns::default();
+        inner.relations.iter().for_each(|relation| columns.extend(&relation.columns));
+        columns
+    }
+
+    /// Renames a relation that has the name of an outer one which a WITH query can read. Binding
+    /// copies that query to where it is used, and its references would then mean this relation.
+    fn rename_if_hiding(
+        &self,
+        relation: &mut RelationScope,
+        alias: &mut Option<TableAlias>,
+        scope: &Scope<'_>,
+    ) {
+        let Some(name) = relation.qualifier.clone() else { return };
+        let mut outer = scope.chain().skip(1).filter_map(|scope| scope.relation(&name));
+        if !self.corrects_relations() || !outer.any(|outer| outer.is_seen_by_with.get()) {
+            return;
+        }
+        let is_taken = |name: &str| scope.chain().any(|scope| scope.relation(name).is_some());
+        let new_name = free_name(format!("inner {name}"), is_taken);
+        let columns = alias.take().map_or_else(Vec::new, |alias| alias.columns);
+        let quoted = Ident::with_quote('`', &new_name);
+        *alias = Some(TableAlias { explicit: true, name: quoted, columns, at: None });
+        (relation.written_name, relation.qualifier) = (Some(name), Some(new_name));
     }
 
     /// Prepares the columns of a query or a table for an enclosing query, and completes their alias.
@@ -157,8 +203,8 @@ impl Resolver<'_> {
         scope: &mut Scope<'_>,
         span: Span,
     ) -> Vec<StarColumn> {
-        if let Some(name) = &relation.qualifier
-            && scope.relations.iter().any(|other| other.qualifier.as_ref() == Some(name))
+        if let Some(name) = relation.name()
+            && scope.relations.iter().any(|other| other.name() == Some(name))
         {
             let message = format!("table name '{name}' is used twice in this query");
             let error = SqlError::at(SqlErrorCode::Ambiguous, span, message);
@@ -177,7 +223,7 @@ impl Resolver<'_> {
         alias: Option<&TableAlias>,
     ) -> RelationScope {
         let Some(alias) = alias else {
-            return RelationScope { qualifier, columns, is_function: false };
+            return RelationScope { qualifier, columns, ..RelationScope::default() };
         };
         let (has, names) = (columns.list.len(), alias.columns.len());
         if names > 0 && names != has && !columns.open {
@@ -188,7 +234,7 @@ impl Resolver<'_> {
         RelationScope {
             qualifier: Some(alias.name.value.clone()),
             columns: columns.renamed(alias.columns.iter().map(|column| &column.name)),
-            is_function: false,
+            ..RelationScope::default()
         }
     }
 
@@ -357,17 +403,31 @@ fn name_subquery(factor: &mut TableFactor, number: usize) {
     }
 }
 
+/// Numbers the columns of a function that have the same name, as those of `unnest(a, b)` do.
+fn name_apart(columns: &mut Columns, alias: &mut TableAlias) {
+    for (index, column) in columns.list.iter_mut().enumerate() {
+        let (earlier, rest) = alias.columns.split_at_mut(index);
+        let is_taken = |name: &str| earlier.iter().any(|other| other.name.value == name);
+        if is_taken(&column.name) {
+            column.repeated_name = Some(column.name.clone());
+            rest[0].name.value = free_name(format!("{}0", column.name), is_taken);
+        }
+    }
+}
+
 /// Names the column of an unnested array after the relation by default, as PostgreSQL does.
 /// Those of a map are `key` and `value`. `types` has the type of each argument, where it is known.
-fn name_elements(types: &[Option<DataType>], alias: &mut Option<TableAlias>) {
-    let [data_type] = types else { return };
+fn name_elements(types: &[Option<DataType>], is_numbered: bool, alias: &mut Option<TableAlias>) {
+    if types.len() > 1 && !is_numbered {
+        return;
+    }
     let alias = alias.get_or_insert_with(|| TableAlias {
         explicit: true,
         name: Ident::new("unnest"),
         columns: Vec::new(),
         at: None,
     });
-    if alias.columns.is_empty() {
+    if let ([data_type], true) = (types, alias.columns.is_empty()) {
         let names = match data_type {
             Some(DataType::Map(..)) => vec![Ident::new("key"), Ident::new("value")],
             _ => vec![alias.name.clone()],

@@ -1,7 +1,9 @@
 //! Scopes: the relations and columns that are visible to an expression.
 
+use std::cell::Cell;
+
 use arrow::datatypes::{DataType, Schema};
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Expr, Ident};
 
 use super::kind::Kind;
 use super::star::StarColumn;
@@ -131,9 +133,26 @@ impl Columns {
 pub(super) struct RelationScope {
     /// The name by which its columns can be qualified.
     pub(super) qualifier: Option<String>,
+    /// The name that the query gave it, if it has been renamed so that it hides no outer relation.
+    pub(super) written_name: Option<String>,
     pub(super) columns: Columns,
     /// Whether a function returns its rows. The name of one with a single column stands for that.
     pub(super) is_function: bool,
+    /// Whether an outer join may replace its row with NULLs.
+    pub(super) is_padded: bool,
+    /// Whether it is the right side of a temporal, lookup or ASOF join.
+    pub(super) is_versioned: bool,
+    /// Whether an expression reads its [marker](super::desugar::whole_row).
+    pub(super) needs_marker: Cell<bool>,
+    /// Whether a WITH query in a subquery can read its columns.
+    pub(super) is_seen_by_with: Cell<bool>,
+}
+
+impl RelationScope {
+    /// Returns the name by which the query knows it.
+    pub(super) fn name(&self) -> Option<&str> {
+        self.written_name.as_deref().or(self.qualifier.as_deref())
+    }
 }
 
 /// The columns that an expression can name.
@@ -248,7 +267,7 @@ impl Scope<'_> {
             return Match::One(first.1);
         }
         let qualified = |(relation, column): (&RelationScope, &OutputColumn)| {
-            let qualifier = relation.qualifier.as_deref().unwrap_or("?");
+            let qualifier = relation.name().unwrap_or("?");
             format!("{qualifier}.{}", column.name)
         };
         Match::Several(std::iter::once(first).chain(others).map(qualified).collect())
@@ -256,12 +275,33 @@ impl Scope<'_> {
 
     /// Finds a relation by its exact qualifier, or else case-insensitively.
     pub(super) fn relation(&self, name: &str) -> Option<&RelationScope> {
-        let named = |relation: &&RelationScope| relation.qualifier.as_deref() == Some(name);
-        self.relations.iter().find(named).or_else(|| {
-            self.relations.iter().find(|relation| {
-                relation.qualifier.as_ref().is_some_and(|known| known.eq_ignore_ascii_case(name))
-            })
-        })
+        let named = |relation: &&RelationScope| {
+            relation.name() == Some(name) || relation.qualifier.as_deref() == Some(name)
+        };
+        let is_alike = |relation: &&RelationScope| {
+            relation.name().is_some_and(|known| known.eq_ignore_ascii_case(name))
+        };
+        self.relations.iter().find(named).or_else(|| self.relations.iter().find(is_alike))
+    }
+
+    /// Returns whether a resolved name is a column of an enclosing query.
+    pub(super) fn is_outer(&self, name: &Expr) -> bool {
+        let Some(outer) = self.outer else { return false };
+        match name {
+            Expr::Identifier(name) => {
+                let is_known = outer.column(None, &name.value).is_some();
+                matches!(self.find(&name.value), Match::None) && (is_known || !self.is_open())
+            }
+            // An empty first part marks a relation whose name is also that of a column.
+            Expr::CompoundIdentifier(names) => {
+                let Some(first) = names.iter().find(|name| !name.value.is_empty()) else {
+                    return false;
+                };
+                self.relation(&first.value).is_none()
+                    && outer.chain().any(|scope| scope.relation(&first.value).is_some())
+            }
+            _ => false,
+        }
     }
 
     /// Returns whether every column can be named here.

@@ -5,7 +5,7 @@ use sqlparser::ast::{
     SelectItemQualifiedWildcardKind,
 };
 
-use super::desugar::{frame, using, window};
+use super::desugar::{frame, using, whole_row, window};
 use super::scope::{Columns, OutputColumn, Scope};
 use super::{Resolver, output, postgres};
 
@@ -32,34 +32,38 @@ impl Resolver<'_> {
             self.select_item(item, &scope, &mut columns);
         }
         output::name_apart(&mut select.projection, &starts, &mut columns);
-        self.expressions(&mut select.selection, &scope);
+        self.clause(&mut select.selection, &scope);
         self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);
         scope.aliases = columns;
-        self.expressions(&mut select.distinct, &scope);
+        self.clause(&mut select.distinct, &scope);
         if let GroupByExpr::Expressions(..) = &select.group_by {
-            self.expressions(&mut select.group_by, &scope);
+            self.clause(&mut select.group_by, &scope);
             self.reject_aggregates(&select.group_by, "GROUP BY");
         }
-        self.expressions(&mut select.having, &scope);
+        self.clause(&mut select.having, &scope);
         for window in &mut select.named_window {
             self.errors.extend(frame::of_named(window).err());
         }
         self.expressions(&mut select.named_window, &scope);
-        self.expressions(&mut select.qualify, &scope);
+        self.clause(&mut select.qualify, &scope);
         self.expressions(&mut select.sort_by, &scope);
         if let Some(order_by) = &mut order_by {
             scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
-            self.expressions(*order_by, &scope);
+            self.clause(*order_by, &scope);
             if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
                 output::order_by_selected(&select.projection, order_by);
             }
         }
         if self.is_postgres() {
             postgres::group_by_dependents(select, order_by.as_deref(), &scope);
-            if let Some(order_by) = order_by {
-                postgres::order_by_input(select, order_by, &scope);
-            }
+        }
+        whole_row::add_markers(select, order_by.as_deref(), &scope, self.context.functions);
+        // The name of a selected outer column must not hide a column of the input either.
+        let is_outer = |item: &SelectItem| matches!(item, SelectItem::ExprWithAlias { expr, .. } if scope.is_outer(expr));
+        let selects_outer = self.corrects_relations() && select.projection.iter().any(is_outer);
+        if let Some(order_by) = order_by.filter(|_| self.is_postgres() || selects_outer) {
+            postgres::order_by_input(select, order_by, &scope);
         }
         scope.aliases
     }
@@ -93,6 +97,9 @@ impl Resolver<'_> {
                     }
                     (None, other) => other.to_string(),
                 };
+                // DataFusion would call the column `outer_ref(name)`.
+                let is_outer = self.corrects_relations() && scope.is_outer(expr);
+                let alias = alias.or_else(|| is_outer.then(|| name.clone()));
                 columns.list.push(OutputColumn { name, ..column });
                 if let Some(alias) = alias {
                     let (expr, alias) = (expr.clone(), Ident::with_quote('`', alias));
@@ -140,6 +147,7 @@ impl Resolver<'_> {
         name: String,
         scope: &Scope<'_>,
     ) -> OutputColumn {
+        self.prepare_rows(expr, scope);
         let kind = self.translate(expr, scope);
         OutputColumn { kind, ..OutputColumn::named(name, self.typed_expression(expr, scope)) }
     }

@@ -348,23 +348,6 @@ fn elements_are_those_of_columns_of_tables() {
 }
 
 #[test]
-fn subqueries_that_cannot_be_joined_are_refused_with_their_place() {
-    let errors = [
-        (
-            "SELECT 1 FROM bid b WHERE EXISTS (SELECT 1 FROM auction WHERE b.price IN (SELECT price FROM out))",
-            "unsupported 1:63: IN with a column of the outer query as its left operand is not supported (move the predicate to the outer query)",
-        ),
-        (
-            "SELECT 1 FROM bid b WHERE EXISTS (SELECT 1 FROM auction WHERE id IN (SELECT 1 FROM out WHERE price = b.auction))",
-            "unsupported 1:104: a reference to 'auction' more than one query level up is not supported (use joins)",
-        ),
-    ];
-    for (sql, error) in errors {
-        check_errors(sql, &[error]);
-    }
-}
-
-#[test]
 fn only_tables_of_the_system_are_in_a_schema() {
     resolve("SELECT logs.level FROM rainstorm.logs WHERE node = 'a'").expect("it is there");
     let windows = |table: &str| {

@@ -50,6 +50,9 @@ pub(super) fn correlated_nodes(
     Ok((nodes, plan))
 }
 
+/// The reason why the rows of an enclosing query can lack a column that a subquery reads.
+pub(super) const UNGROUPED: &str = "an outer column that is neither grouped nor selected";
+
 pub(super) fn refusal(what: &str) -> DataFusionError {
     let message = format!("a correlated subquery with {what} is not supported in this form");
     fail(unsupported(Span::empty(), message).with_help("use a join"))
@@ -107,7 +110,7 @@ pub(super) fn decorrelate(
     }
     let referenced = outer_columns(subquery);
     if !referenced.iter().all(|column| outer.schema().has_column(column)) {
-        return Err(refusal("a column of a query two levels up"));
+        return Err(refusal(UNGROUPED));
     }
     let mut schemas: Vec<&DFSchema> = nodes.iter().map(|node| &**node.schema()).collect();
     schemas.extend([&**base.schema(), &**outer.schema()]);

@@ -2,7 +2,8 @@
 //!
 //! Such a subquery is computed for each distinct combination of the outer values that it reads, and
 //! is joined with the outer rows on those values. This is a dependent join (Neumann and Kemper,
-//! 2015). It computes the outer rows twice.
+//! 2015). It computes the outer rows twice. The values become columns of the subquery's own rows, so
+//! a reference from several levels down becomes one to the directly enclosing query.
 //!
 //! ```text
 //! Filter: EXISTS (q(o.k))        Filter: EXISTS
@@ -26,16 +27,17 @@ use datafusion::logical_expr::{
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 
-use super::by_key;
-use super::correlation::{Decorrelated, is_chain, is_same, refusal};
+use super::correlation::{Decorrelated, UNGROUPED, is_chain, is_same, refusal};
+use super::guards::guard_of;
 use super::keyed::Keyed;
 use super::outer_join::is_repeatable;
-use super::pull_up::{Usage, can_pull_up, unnests_outer_array};
+use super::pull_up::{Usage, can_pull_up};
 use super::references::{free_columns, is_dependent, is_lateral, rename_free_columns};
+use super::{by_key, lateral};
 use crate::inspect::free_name;
 use crate::stream::{Watermark, conjuncts, node_of};
 use crate::visit::Rewrite;
-use crate::walk::{is_subquery, with_parts_joined};
+use crate::walk::{any_node, any_part, is_subquery, with_parts_joined};
 
 /// Rewrites such subqueries, from the outermost one inwards.
 ///
@@ -45,9 +47,11 @@ pub(crate) fn join_dependent_subqueries(
     plan: LogicalPlan,
     functions: &Registry,
 ) -> Result<LogicalPlan> {
+    let version = SemanticsVersion::V3;
     let rewritten = plan.rewrite_down(|node| {
         if let LogicalPlan::Join(join) = &node {
-            return Ok(lateral(join, functions)?.map_or(Transformed::no(node), Transformed::yes));
+            let joined = lateral(join, version, functions)?;
+            return Ok(joined.map_or(Transformed::no(node), Transformed::yes));
         }
         let outer = match &node {
             LogicalPlan::Projection(node) => Arc::clone(&node.input),
@@ -55,8 +59,16 @@ pub(crate) fn join_dependent_subqueries(
             LogicalPlan::Aggregate(node) => Arc::clone(&node.input),
             _ => return Ok(Transformed::no(node)),
         };
-        with_parts_joined(node, &|part, input| {
-            Enclosing { outer: &outer, input, functions }.of(part)
+        if !any_part(&node, is_subquery)? {
+            return Ok(Transformed::no(node));
+        }
+        with_parts_joined(node.clone(), &|part, input| {
+            let guard = if version >= SemanticsVersion::V4 && has_unnest(part)? {
+                guard_of(part, &node)
+            } else {
+                None
+            };
+            Enclosing { outer: &outer, input, guard, version, functions }.of(part)
         })
     })?;
     if !rewritten.transformed {
@@ -66,22 +78,51 @@ pub(crate) fn join_dependent_subqueries(
     Ok(rewritten.data.rewrite_up(|node| node.recompute_schema().map(Transformed::yes))?.data)
 }
 
-fn lateral(join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
-    let is_plain = matches!(join.join_type, JoinType::Inner | JoinType::Left);
-    if !is_plain || !is_lateral(join) || unnests_outer_array(&join.right) {
+/// Returns whether an expression is a subquery with UNNEST or another set-returning function.
+fn has_unnest(part: &Expr) -> Result<bool> {
+    let (Expr::Exists(Exists { subquery, .. })
+    | Expr::InSubquery(InSubquery { subquery, .. })
+    | Expr::SetComparison(SetComparison { subquery, .. })
+    | Expr::ScalarSubquery(subquery)) = part
+    else {
+        return Ok(false);
+    };
+    any_node(&subquery.subquery, |node| Ok(matches!(node, LogicalPlan::Unnest(_))))
+}
+
+fn lateral(
+    join: &Join,
+    version: SemanticsVersion,
+    functions: &Registry,
+) -> Result<Option<LogicalPlan>> {
+    let pads_wrongly = || version >= SemanticsVersion::V4 && lateral::computes_from_padding(join);
+    if !is_lateral(join) || lateral::takes_join(join) && !pads_wrongly() {
         return Ok(None);
     }
     let is_left_to_others = by_key::lateral_query(join).is_some_and(|(_, query)| {
         if by_key::takes_lateral(query) { is_chain(query) } else { can_pull_up(query, Usage::Rows) }
     });
-    if is_left_to_others || !is_dependent(&join.right) {
-        return Ok(None);
+    if !is_dependent(&join.right) {
+        return if version >= SemanticsVersion::V4 { as_plain_join(join) } else { Ok(None) };
     }
-    let enclosing = Enclosing { outer: &join.left, input: &join.left, functions };
-    let Decorrelated { rows, on, .. } = enclosing.decorrelate(&join.right)?;
+    let outer = &join.left;
+    let enclosing = Enclosing { outer, input: outer, guard: None, version, functions };
+    let Some(Decorrelated { rows, on, .. }) = enclosing.unless(is_left_to_others, &join.right)?
+    else {
+        return Ok(None);
+    };
     let left = LogicalPlanBuilder::from(Arc::clone(&join.left));
     let joined = left.join_on(rows.build()?, join.join_type, [on, conjuncts(join)].concat())?;
     joined.project(join.schema.iter().map(Expr::from))?.build().map(Some)
+}
+
+/// Removes the mark of a LATERAL subquery that has no outer references. DataFusion has taken those of
+/// a LATERAL join inside it for its own.
+fn as_plain_join(join: &Join) -> Result<Option<LogicalPlan>> {
+    let Some((alias, query)) = by_key::lateral_query(join) else { return Ok(None) };
+    let rows = LogicalPlanBuilder::from(query.clone());
+    let rows = alias.into_iter().try_fold(rows, |rows, alias| rows.alias(alias.clone()))?;
+    Ok(Some(LogicalPlan::Join(Join { right: Arc::new(rows.build()?), ..join.clone() })))
 }
 
 /// The query around a subquery.
@@ -90,6 +131,9 @@ struct Enclosing<'a> {
     outer: &'a Arc<LogicalPlan>,
     /// Those rows, with the columns that earlier subqueries have joined to them.
     input: &'a Arc<LogicalPlan>,
+    /// The subquery's value matters only for the rows that satisfy this.
+    guard: Option<Expr>,
+    version: SemanticsVersion,
     functions: &'a Registry,
 }
 
@@ -116,10 +160,7 @@ impl Enclosing<'_> {
         }
         let is_by_key = usage == Usage::Rows && by_key::takes_scalar(&plan, SemanticsVersion::V3)?;
         let is_left_to_others = if is_by_key { is_chain(&plan) } else { can_pull_up(&plan, usage) };
-        if is_left_to_others {
-            return Ok(None);
-        }
-        let decorrelated = self.decorrelate(&plan)?;
+        let Some(decorrelated) = self.unless(is_left_to_others, &plan)? else { return Ok(None) };
         if usage == Usage::Rows {
             let is_single = plan.max_rows().is_some_and(|rows| rows <= 1);
             return by_key::joined_value(decorrelated, is_single, self.input, self.functions)
@@ -127,6 +168,21 @@ impl Enclosing<'_> {
         }
         self.correlate_at_root(query, decorrelated)?;
         Ok(Some((part, self.input.as_ref().clone())))
+    }
+
+    /// Decorrelates a subquery, unless other rules handle its form. They are not relied on for a
+    /// LATERAL join inside it whose left side reads the outer values.
+    fn unless(&self, is_left_to_others: bool, query: &LogicalPlan) -> Result<Option<Decorrelated>> {
+        if !is_left_to_others {
+            return self.decorrelate(query).map(Some);
+        }
+        let is_nested = |node: &LogicalPlan| {
+            Ok(
+                matches!(node, LogicalPlan::Join(join) if is_lateral(join) && is_dependent(&join.left)),
+            )
+        };
+        let is_preferred = self.version >= SemanticsVersion::V4 && query.exists(is_nested)?;
+        Ok(is_preferred.then(|| self.decorrelate(query).ok()).flatten())
     }
 
     /// Makes a subquery a filter on the keys of its decorrelated rows.
@@ -149,8 +205,10 @@ impl Enclosing<'_> {
     /// Computes a subquery for all outer rows. The keys are its free columns, in their order.
     fn decorrelate(&self, query: &LogicalPlan) -> Result<Decorrelated> {
         let columns = free_columns(query);
-        if !columns.iter().all(|it| self.outer.schema().has_column(it)) || is_dependent(self.outer)
-        {
+        if !columns.iter().all(|column| self.outer.schema().has_column(column)) {
+            return Err(refusal(UNGROUPED));
+        }
+        if is_dependent(self.outer) {
             return Err(refusal("a column of a query two levels up"));
         }
         let mut taken: BTreeSet<String> = BTreeSet::new();
@@ -167,11 +225,11 @@ impl Enclosing<'_> {
         let keys = names("outer value");
         let pairs = || columns.iter().cloned().zip(&keys);
         let values = pairs().map(|(column, key)| Expr::Column(column).alias(key)).collect();
-        let values = repeatable_values(self.outer, values)?.ok_or_else(|| {
-            refusal("outer values that depend on LIMIT, OVER, RANDOM or the current time")
-        })?;
         let keyed = Keyed {
-            domain: LogicalPlanBuilder::from(values).distinct()?.build()?,
+            domain: self
+                .outer_values(values, &name("is needed".to_owned()))?
+                .distinct()?
+                .build()?,
             keys: &keys,
             right_keys: &names("right outer value"),
             is_present: &name("is present".to_owned()),
@@ -181,6 +239,20 @@ impl Enclosing<'_> {
         let rows = keyed.rows(&rename_free_columns(query.clone(), &renamed)?)?;
         let on = pairs().map(|(column, key)| is_same(column.into(), ident(key))).collect();
         Ok(Decorrelated { rows, keys, on })
+    }
+
+    /// Returns the values for which the subquery is computed. `spare` is an unused column name.
+    fn outer_values(&self, values: Vec<Expr>, spare: &str) -> Result<LogicalPlanBuilder> {
+        if let Some(guard) = &self.guard {
+            let guarded = values.iter().cloned().chain([guard.clone().alias(spare)]).collect();
+            if let Some(rows) = repeatable_values(self.outer, guarded)? {
+                let rows = LogicalPlanBuilder::from(rows).filter(ident(spare))?;
+                return rows.select(0..values.len());
+            }
+        }
+        repeatable_values(self.outer, values)?.map(LogicalPlanBuilder::from).ok_or_else(|| {
+            refusal("outer values that depend on LIMIT, OVER, RANDOM or the current time")
+        })
     }
 }
 

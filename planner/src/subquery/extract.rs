@@ -22,6 +22,7 @@ use datafusion::logical_expr::{
 };
 
 use super::outer_join;
+use super::references::free_columns;
 use crate::inspect::internal_name;
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
@@ -97,7 +98,9 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 /// Appends a value as a column to the input that has all its columns. Returns whether there is such
 /// an input.
 fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
-    let needed = columns_of(value);
+    let mut needed = columns_of(value);
+    // The others belong to enclosing queries, and any input can read them.
+    needed.retain(|column| inputs.iter().any(|input| input.schema().has_column(column)));
     let schemas: Vec<_> = inputs.iter().map(|input| input.schema().as_ref()).collect();
     let width: usize = schemas.iter().map(|schema| schema.fields().len()).sum();
     let name = internal_name(format!("value {width}"), &schemas);
@@ -117,21 +120,16 @@ pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
     // The visitor does not fail.
     let _ = value.apply(|part| {
         match part {
-            Expr::Column(column) => _ = columns.insert(column),
+            Expr::Column(column) => _ = columns.insert(column.clone()),
             Expr::Exists(Exists { subquery, .. })
             | Expr::InSubquery(InSubquery { subquery, .. })
             | Expr::SetComparison(SetComparison { subquery, .. })
-            | Expr::ScalarSubquery(subquery) => {
-                columns.extend(subquery.outer_ref_columns.iter().filter_map(|it| match it {
-                    Expr::OuterReferenceColumn(_, column) => Some(column),
-                    _ => None,
-                }));
-            }
+            | Expr::ScalarSubquery(subquery) => columns.extend(free_columns(&subquery.subquery)),
             _ => {}
         }
         Ok(TreeNodeRecursion::Continue)
     });
-    columns.into_iter().cloned().collect()
+    columns.into_iter().collect()
 }
 
 /// Returns whether a sort key is random and reads no column. The rows might otherwise be left

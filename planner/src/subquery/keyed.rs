@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
-    Aggregate, Expr, Join, LogicalPlan, LogicalPlanBuilder, Window, ident, lit,
+    Aggregate, Expr, Join, LogicalPlan, LogicalPlanBuilder, Values, Window, ident, lit,
 };
 use rainstorm_functions::Registry;
 
@@ -63,7 +63,8 @@ impl Keyed<'_> {
             LogicalPlan::Aggregate(_) => return Err(refusal("ROLLUP, CUBE or GROUPING SETS")),
             LogicalPlan::Unnest(unnest) => (self.rows(&unnest.input)?)
                 .unnest_columns_with_options(unnest.exec_columns.clone(), unnest.options.clone())?,
-            _ => return Err(refusal("an outer column in VALUES, a window table or a pattern")),
+            LogicalPlan::Values(values) => self.values(values)?,
+            _ => return Err(refusal("an outer column in a window table, a pattern or recursion")),
         };
         let outer: Vec<_> = self.keys.iter().map(Column::new_unqualified).collect();
         let (keys, functions) = (self.keys, self.functions);
@@ -132,6 +133,19 @@ impl Keyed<'_> {
             });
         let columns = join.schema.iter().map(Expr::from).chain(keys);
         LogicalPlanBuilder::from(LogicalPlan::Join(joined)).project(columns)
+    }
+
+    /// Computes each row of VALUES from the keys.
+    fn values(&self, values: &Values) -> Result<LogicalPlanBuilder> {
+        let of_row = |row: &Vec<Expr>| {
+            let cells = row.iter().zip(values.schema.fields());
+            let cells = cells.map(|(cell, field)| Ok(local(cell)?.alias(field.name())));
+            let columns = cells.chain(self.keys.iter().map(|key| Ok(ident(key))));
+            LogicalPlanBuilder::from(self.domain.clone())
+                .project(columns.collect::<Result<Vec<_>>>()?)
+        };
+        let add = |all: LogicalPlanBuilder, row| all.union(of_row(row)?.build()?);
+        values.values[1..].iter().try_fold(of_row(&values.values[0])?, add)
     }
 
     /// Makes the keys the first columns of each PARTITION BY.

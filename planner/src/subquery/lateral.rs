@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use crate::inspect::internal_name;
 use crate::visit::Rewrite;
+use crate::walk::parts_of;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, ScalarValue, UnnestOptions};
 use datafusion::error::Result;
@@ -24,8 +25,25 @@ use datafusion::logical_expr::{
 };
 use rainstorm_functions::Registry;
 
-/// Applies the rewrite to one node. Other lateral joins are kept, and are rejected later if they
-/// are not supported.
+/// Returns whether the rewrite applies to a lateral join.
+pub(super) fn takes_join(join: &Join) -> bool {
+    Elements::of(join).is_some()
+}
+
+/// Returns whether the rewrite would compute a value from the NULL that pads a row without elements.
+pub(super) fn computes_from_padding(join: &Join) -> bool {
+    let takes_null = |part: &Expr| match part {
+        Expr::ScalarFunction(call) => call.name() != "get_field",
+        Expr::BinaryExpr(binary) => !binary.op.returns_null_on_null(),
+        Expr::Column(_) | Expr::Alias(_) | Expr::Cast(_) | Expr::Literal(..) => false,
+        _ => true,
+    };
+    join.join_type == JoinType::Left
+        && Elements::of(join)
+            .is_some_and(|elements| elements.columns.iter().flat_map(parts_of).any(takes_null))
+}
+
+/// Applies the rewrite to one node. Other lateral joins are kept.
 pub(crate) fn rewrite_lateral_unnest(
     plan: LogicalPlan,
     functions: &Registry,

@@ -71,8 +71,7 @@ impl Check {
     /// Returns `None` if the predicates cannot be pulled up to this node. `is_top` says that only
     /// projections and aliases are above it.
     fn pulled(&self, plan: &LogicalPlan, is_top: bool) -> Option<Pulled> {
-        // UNNEST of an outer array is not decorrelated in this way.
-        if !is_dependent(plan) || unnests_outer_array(plan) {
+        if !is_dependent(plan) {
             return Some(Pulled::default());
         }
         has_independent_subqueries(plan).then_some(())?;
@@ -208,19 +207,4 @@ fn equates_column(predicate: &Expr, schema: &DFSchema) -> bool {
         side => matches!(side, Expr::Column(_)),
     };
     (is_column(left) && !right.any_column_refs()) || (is_column(right) && !left.any_column_refs())
-}
-
-/// Returns whether a plan is an UNNEST in FROM, with nothing but projections and aliases.
-pub(super) fn unnests_outer_array(mut plan: &LogicalPlan) -> bool {
-    let mut unnests = false;
-    loop {
-        unnests |= matches!(plan, LogicalPlan::Unnest(_));
-        plan = match plan {
-            LogicalPlan::Unnest(node) => &node.input,
-            LogicalPlan::Projection(node) => &node.input,
-            LogicalPlan::SubqueryAlias(node) => &node.input,
-            LogicalPlan::Subquery(node) => &node.subquery,
-            other => return unnests && matches!(other, LogicalPlan::EmptyRelation(_)),
-        };
-    }
 }

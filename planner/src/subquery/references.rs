@@ -8,13 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use datafusion::common::Column;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Expr, Join, LogicalPlan};
+use datafusion::logical_expr::{Expr, Join, JoinType, LogicalPlan};
 
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
 
 /// Returns whether the right side of a join may refer to its left side.
 pub(super) fn is_lateral(join: &Join) -> bool {
+    if !matches!(join.join_type, JoinType::Inner | JoinType::Left) {
+        return false;
+    }
     let mut right = &*join.right;
     loop {
         right = match right {
@@ -59,7 +62,7 @@ pub(super) fn free_beyond(subquery: &LogicalPlan, inputs: &[&LogicalPlan]) -> BT
 }
 
 /// Returns whether the rows of a plan depend on an enclosing query.
-pub(super) fn is_dependent(plan: &LogicalPlan) -> bool {
+pub(crate) fn is_dependent(plan: &LogicalPlan) -> bool {
     !free_columns(plan).is_empty()
 }
 

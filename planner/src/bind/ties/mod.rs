@@ -7,6 +7,7 @@
 //! Flink goes by arrival. The position gives the same order within a split, and does not change
 //! with the parallelism, a restore or the engine.
 
+mod elements;
 mod position;
 
 use std::ops::ControlFlow;
@@ -30,11 +31,13 @@ use crate::stream::{
     Pinned, TimeColumn, column_of, node_of, rank_bound, time_in, times_of, unaliased,
 };
 
-/// Rewrites the window functions that are written in Flink's dialect.
+/// Rewrites the window functions that are written in Flink's dialect. In every dialect, it also orders
+/// the [`elements`] of outer arrays by their position.
 ///
 /// # Errors
 /// If a table's options are invalid.
 pub(super) fn break_ties(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
+    let plan = elements::sort_elements(plan, context)?;
     let ties = Ties { functions: context.functions, is_flink: context.semantics().is_flink() };
     Ok(ties.rewrite(plan, &[])?.data)
 }

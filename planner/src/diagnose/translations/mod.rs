@@ -312,9 +312,9 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         Clause,
     ),
     reworded(
-        Unsupported,
+        Type,
         "UNNEST with ordinality is not supported",
-        "UNNEST of several arrays WITH ORDINALITY is not supported",
+        "UNNEST with several arguments takes only arrays",
         "",
         Clause,
     ),

@@ -8,6 +8,8 @@ pub(super) mod functions;
 pub(super) mod json;
 pub(super) mod like;
 pub(super) mod literal;
+mod row_values;
 pub(super) mod tuples;
 pub(super) mod using;
+pub(super) mod whole_row;
 pub(super) mod window;

@@ -1,12 +1,20 @@
-//! Translates the tests of whole rows.
+//! Translates the tests of whole rows, and recognizes the functions that return rows.
 
-use sqlparser::ast::{BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
+use sqlparser::ast::{
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+};
 
+use super::signatures::signatures;
 use crate::resolve::Resolver;
 use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
 
 impl Resolver<'_> {
+    /// Returns whether a call may return a set of rows.
+    pub(in crate::resolve) fn returns_set(call: &Function) -> bool {
+        signatures(&call.name.to_string().to_lowercase()).iter().any(|form| form.returns_set)
+    }
+
     /// Translates `IS [NOT] NULL`. It holds for a row if it holds for all its fields.
     pub(super) fn null_test(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
         let test = if matches!(expr, Expr::IsNull(_)) { Expr::IsNull } else { Expr::IsNotNull };

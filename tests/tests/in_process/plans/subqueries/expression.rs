@@ -51,7 +51,7 @@ impl Generator {
     }
 
     /// Returns a column of an enclosing query, usually of the nearest, or else a constant.
-    fn outer_value(&mut self, place: Place) -> Number {
+    pub(super) fn outer_value(&mut self, place: Place) -> Number {
         if place.outer == 0 || self.is_closed || self.random.percent(15) {
             let value = self.random.between(0, 2) + self.shift;
             return Part::new(value.to_string(), move |_| Some(value));
@@ -158,7 +158,9 @@ impl Generator {
     /// Returns EXISTS, IN, ANY or ALL, or its negation.
     fn predicate(&mut self, place: Place) -> Condition {
         let query = self.query(place.inside(), 1);
-        let (own, comparison) = (self.column(place), *self.random.pick(&COMPARISONS));
+        let is_outer = place.outer > 0 && self.random.percent(20);
+        let own = if is_outer { self.outer_value(place) } else { self.column(place) };
+        let comparison = *self.random.pick(&COMPARISONS);
         let (word, (_, holds), is_any) = match self.random.below(10) {
             0..5 => {
                 let sql = format!("EXISTS ({})", query.sql);

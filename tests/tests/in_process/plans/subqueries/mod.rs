@@ -20,8 +20,9 @@ use super::case::said;
 use super::engine::{Changes, plan, run, run_batch};
 use super::random::Random;
 use super::value::Value;
-use super::{REFUSED_PERCENT_MAX, SEED, on_thread, variable};
+use super::{SEED, on_thread, variable};
 
+const REFUSED_PERCENT_MAX: u64 = 2;
 const TABLES: [&str; 3] = ["a", "b", "c"];
 /// The columns of every table and derived table. Equal names are easily confused.
 const COLUMNS: [&str; 2] = ["k", "v"];

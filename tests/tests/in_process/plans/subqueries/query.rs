@@ -107,6 +107,15 @@ impl Generator {
         })
     }
 
+    /// Makes the rows of two arrays of outer values. The second array is shorter.
+    fn elements(&mut self, place: Place) -> Query {
+        let [first, second, other] = [(); 3].map(|()| self.outer_value(place));
+        let arrays = format!("ARRAY[{}, {}], ARRAY[{}]", first.sql, second.sql, other.sql);
+        Part::new(format!("(SELECT * FROM UNNEST({arrays}) AS u (k, v))"), move |scope| {
+            vec![vec![first.of(scope), other.of(scope)], vec![second.of(scope), None]]
+        })
+    }
+
     fn call(&mut self, place: Place) -> Call {
         let argument = self.column(place);
         let function = *self.random.pick(&["COUNT", "ROWS", "SUM", "MIN", "MAX"]);
@@ -194,6 +203,9 @@ impl Generator {
 
     /// Makes a table, or a derived one so many times in a hundred. It sees the tables of `place`.
     fn table(&mut self, place: Place, percent: usize) -> Query {
+        if place.all > 0 && !self.is_simple && self.random.percent(10) {
+            return self.elements(place.inside());
+        }
         if place.depth > 0 && self.random.percent(percent) {
             let is_plain = self.is_simple || self.random.percent(25);
             let query = if is_plain {

@@ -1,5 +1,7 @@
-//! Plans `UNNEST(x) [WITH ORDINALITY] AS u (a, b, …)` if it returns several columns for one array
-//! or map.
+//! Plans `UNNEST(x, …) [WITH ORDINALITY] AS u (a, b, …)` if it returns several columns, and the other
+//! relations that can read the left side of their join.
+
+mod lateral;
 
 use std::sync::Arc;
 
@@ -13,8 +15,9 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident};
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::WITH_ORDINALITY;
-use sqlparser::ast::{Ident, TableAlias, TableAliasColumnDef, TableFactor};
+use sqlparser::ast::{Expr as SqlExpr, Ident, TableAlias, TableAliasColumnDef, TableFactor};
 
 use crate::session::QueryContext;
 
@@ -29,6 +32,8 @@ pub(super) struct UnnestPlanner {
     numbering: Option<Arc<ScalarUDF>>,
     /// Converts a map to an array of rows.
     entries: Option<Arc<ScalarUDF>>,
+    /// Combines several arrays into one of rows. Before version 4, DataFusion plans several arrays.
+    zip: Option<Arc<ScalarUDF>>,
     is_flink: bool,
     /// Whether WITH ORDINALITY is a BIGINT.
     counts_in_bigint: bool,
@@ -39,9 +44,30 @@ impl UnnestPlanner {
         Self {
             numbering: context.functions.udf(WITH_ORDINALITY).ok(),
             entries: context.functions.udf("map_entries").ok(),
+            zip: (context.functions.udf("arrays_zip").ok())
+                .filter(|_| context.semantics().version >= SemanticsVersion::V4),
             is_flink: context.semantics().is_flink(),
             counts_in_bigint: context.is_postgres(),
         }
+    }
+
+    /// Binds the arguments. Several arrays become one of rows, in which the shorter ones are padded
+    /// with NULL.
+    fn as_one_array(
+        &self,
+        arguments: &[SqlExpr],
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<Option<Expr>> {
+        let schema = DFSchema::empty_ref();
+        let mut bind = |array: &SqlExpr| context.sql_to_expr(array.clone(), schema);
+        let zip = match (arguments, &self.zip) {
+            ([only], _) => return bind(only).map(Some),
+            (_, Some(zip)) => zip,
+            (_, None) => return Ok(None),
+        };
+        let arrays = arguments.iter().map(bind).collect::<Result<Vec<_>>>()?;
+        let is_array = |array: &Expr| matches!(array.get_type(schema), Ok(DataType::List(_)));
+        Ok(arrays.iter().all(is_array).then(|| zip.call(arrays)))
     }
 
     /// Returns the fields that the elements of an array are split into, if they are split.
@@ -68,22 +94,40 @@ fn column(name: &str) -> TableAliasColumnDef {
 impl RelationPlanner for UnnestPlanner {
     fn plan_relation(
         &self,
+        mut relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if let TableFactor::Derived { lateral, .. } = &mut relation
+            && std::mem::take(lateral)
+        {
+            return lateral::plan_subquery(relation, context);
+        }
+        self.plan_unnest(relation, context)
+    }
+}
+
+impl UnnestPlanner {
+    fn plan_unnest(
+        &self,
         relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
-        let (array, mut alias, numbered) = match &relation {
+        let (arrays, mut alias, numbered) = match &relation {
             TableFactor::UNNEST {
                 alias: Some(alias),
                 array_exprs,
                 with_ordinality,
                 with_offset: false,
                 ..
-            } if array_exprs.len() == 1 => {
-                (array_exprs[0].clone(), alias.clone(), *with_ordinality)
-            }
+            } => (array_exprs, alias.clone(), *with_ordinality),
             _ => return Ok(RelationPlanning::Original(Box::new(relation))),
         };
-        let mut array = context.sql_to_expr(array, DFSchema::empty_ref())?;
+        if arrays.len() > 1 && !numbered && alias.columns.is_empty() {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        let Some(mut array) = self.as_one_array(arrays, context)? else {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        };
         let is_map = matches!(array.get_type(DFSchema::empty_ref())?, DataType::Map(..));
         if let Some(entries) = self.entries.as_ref().filter(|_| is_map) {
             array = entries.call(vec![array]);
