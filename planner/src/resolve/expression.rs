@@ -27,7 +27,7 @@ use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
 use super::desugar::{frame, json, tuples, whole_row};
 use super::flink_functions::refuse_function;
-use super::names::{column_of_relation, of_merged};
+use super::names::{call_for_outer_elements, column_of_relation, of_merged};
 use super::postgres::take_resolved_mark;
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
@@ -147,6 +147,9 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         }
         if let Expr::Function(call) = expr {
             tuples::count_as_one(call);
+        }
+        if self.resolver.corrects_relations() {
+            call_for_outer_elements(expr, self.scope);
         }
         if self.resolver.leaves_unexpanded(expr) {
             leave_unexpanded(expr);

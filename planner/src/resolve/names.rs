@@ -12,6 +12,7 @@ use super::desugar::comparison::rewrite_constant;
 use super::expression::with_fields;
 use super::scope::{Match, OutputColumn, Scope};
 use crate::error::{SqlError, SqlErrorCode, suggest};
+use crate::parse::call;
 use crate::types::type_sql;
 use crate::visit::{change_expressions, visit_expressions};
 
@@ -46,6 +47,19 @@ pub(super) fn qualify_lateral(arguments: &mut Vec<Expr>, scope: &Scope<'_>) {
             *part = qualified;
         }
     });
+}
+
+/// Rewrites an array literal with an outer column to a call. DataFusion does not look for outer
+/// columns inside brackets.
+pub(super) fn call_for_outer_elements(expr: &mut Expr, scope: &Scope<'_>) {
+    let Expr::Array(array) = expr else { return };
+    let is_outer = |part: &Expr| {
+        if scope.is_outer(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    if scope.outer.is_some() && visit_expressions(&array.elem, is_outer).is_break() {
+        let span = array.span();
+        *expr = call("make_array", std::mem::take(&mut array.elem), span);
+    }
 }
 
 /// Qualifies an ambiguous column of any level, unless the name of its relation is hidden.
