@@ -4,11 +4,11 @@
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{
     Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause, OrderBy,
-    OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Spanned as _, TableFactor,
+    OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Spanned as _, TableFactor, Value,
     Values,
 };
 
-use super::template::{number, string, taken};
+use super::template::{literal, number, string, taken};
 use crate::catalog::{Column, TableDefinition};
 use crate::parse::{call, cast, custom_type, snippet};
 use crate::resolve::Resolver;
@@ -62,6 +62,25 @@ pub(super) fn aggregate_as_array(select: &mut Select, order: Option<OrderByKind>
     (!is_grouped && select.distinct.is_none()).then_some(())
 }
 
+/// Hides a cell's cast to a decimal in a call, if its operand may be a float. The search for the
+/// column's type would take it for one of DataFusion's, and remove it.
+fn keep_cast(cell: &mut Expr) {
+    let may_be_float = |value: &Expr| match literal(value) {
+        Some(Value::Number(digits, _)) => digits.contains(['e', 'E']),
+        other => other.is_none(),
+    };
+    match cell {
+        Expr::Nested(inner) => keep_cast(inner),
+        Expr::Cast { expr, data_type, .. }
+            if may_be_float(expr) && Kind::named(&data_type.to_string()).leaf().is_decimal() =>
+        {
+            let span = cell.span();
+            *cell = call("coalesce", vec![taken(cell)], span);
+        }
+        _ => {}
+    }
+}
+
 impl Resolver<'_> {
     /// Translates ORDER BY, LIMIT and OFFSET, apart from the expressions of the keys.
     pub(in crate::resolve) fn translate_clauses(&self, query: &mut Query) {
@@ -113,7 +132,11 @@ impl Resolver<'_> {
             }
             common.settled()
         };
-        (0..width).map(column).collect()
+        let kinds = (0..width).map(column).collect();
+        if values.rows.len() > 1 && self.version() >= SemanticsVersion::V4 {
+            values.rows.iter_mut().flat_map(|row| &mut row.content).for_each(keep_cast);
+        }
+        kinds
     }
 
     /// Gives the literals on each side of a set operation the type of the other side.
