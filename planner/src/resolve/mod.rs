@@ -398,7 +398,7 @@ impl<'a> Resolver<'a> {
         let mut scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
         let columns = &scope.relations[0].columns;
         let are_jsonb = self.sort_keys(order_by, columns, &scope);
-        Self::order_by_keys(order_by, &are_jsonb, columns);
+        Self::order_by_keys(order_by, &are_jsonb, columns, None);
         scope.relations.remove(0).columns
     }
 

@@ -1,8 +1,7 @@
 //! Resolves the clauses of one SELECT.
 
 use sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, Ident, OrderBy, Select, SelectItem,
-    SelectItemQualifiedWildcardKind,
+    Distinct, Expr, Ident, OrderBy, Select, SelectItem, SelectItemQualifiedWildcardKind,
 };
 
 use super::desugar::{frame, using, whole_row, window};
@@ -36,21 +35,23 @@ impl Resolver<'_> {
         self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);
         scope.aliases = columns;
-        self.clause(&mut select.distinct, &scope);
-        if let GroupByExpr::Expressions(..) = &select.group_by {
-            self.clause(&mut select.group_by, &scope);
-            self.reject_aggregates(&select.group_by, "GROUP BY");
-        }
+        self.prepare_rows(&mut select.distinct, &scope);
+        self.distinct_on(select, &scope);
+        self.prepare_rows(&mut select.group_by, &scope);
+        self.group_by(select, &scope);
+        self.reject_aggregates(&select.group_by, "GROUP BY");
         self.clause(&mut select.having, &scope);
         for window in &mut select.named_window {
             self.errors.extend(frame::of_named(window).err());
         }
-        self.expressions(&mut select.named_window, &scope);
+        self.named_windows(select, &scope);
         self.clause(&mut select.qualify, &scope);
         self.expressions(&mut select.sort_by, &scope);
+        let mut are_jsonb = Vec::new();
         if let Some(order_by) = &mut order_by {
             scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
-            self.clause(*order_by, &scope);
+            self.prepare_rows(*order_by, &scope);
+            are_jsonb = self.sort_keys(order_by, &scope.aliases, &scope);
             if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
                 output::order_by_selected(&select.projection, order_by);
             }
@@ -62,8 +63,14 @@ impl Resolver<'_> {
         // The name of a selected outer column must not hide a column of the input either.
         let is_outer = |item: &SelectItem| matches!(item, SelectItem::ExprWithAlias { expr, .. } if scope.is_outer(expr));
         let selects_outer = self.corrects_relations() && select.projection.iter().any(is_outer);
-        if let Some(order_by) = order_by.filter(|_| self.is_postgres() || selects_outer) {
+        if let Some(order_by) =
+            order_by.as_deref_mut().filter(|_| self.is_postgres() || selects_outer)
+        {
             postgres::order_by_input(select, order_by, &scope);
+        }
+        self.distinct_by_value(select, order_by.as_deref_mut(), &scope.aliases);
+        if let Some(order_by) = order_by {
+            Self::order_by_keys(order_by, &are_jsonb, &scope.aliases, Some(select));
         }
         scope.aliases
     }

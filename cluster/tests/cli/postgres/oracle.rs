@@ -113,4 +113,4 @@ macro_rules! families {
 }
 
 families!(aggregates arrays casts conditions dates formatting intervals json literals names numbers prepared queries
-    regexp reports schemas sessions statements strings transactions windows writing_with);
+    regexp reports schemas sessions statements strings transactions values windows writing_with);

@@ -140,14 +140,22 @@ impl Resolver<'_> {
         };
         let (value, values) = (self.typed(left, scope), self.typed(right, scope));
         self.note_parameter(right, &value.clone().array());
-        let is_list = string(right).is_some() || matches!(**right, Expr::Subquery(_));
+        let other = match &**right {
+            Expr::Subquery(_) => values.clone(),
+            // A parameter becomes such an array.
+            Expr::Array(array) if array.elem.iter().all(|item| literal(item).is_some()) => {
+                Kind::Untyped
+            }
+            list if string(list).is_some() => Kind::Untyped,
+            _ => values.element().cloned().unwrap_or_default(),
+        };
+        let compares_keys = self.has_key(&Kind::common([&value, &other]));
         if string(right).is_some() {
             self.convert(right, &values, &value.clone().settled().array());
         } else if let Some(element) = values.element() {
             self.give_type(left, &value, element);
         }
-        let other = values.element().or(is_list.then_some(&values));
-        if other.is_some_and(|other| self.has_key(&Kind::common([&value, other]))) {
+        if compares_keys {
             to_key(left);
             match &mut **right {
                 Expr::Subquery(query) => select_keys(query),

@@ -4,14 +4,18 @@
 //! DISTINCT and set operations become GROUP BY, which `normalize::jsonb_groups` completes.
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Query, SelectItem, SetExpr, SetOperator,
-    SetQuantifier, TableFactor, Value,
+    Distinct, Expr, GroupByExpr, Ident, NamedWindowDefinition, NamedWindowExpr, OrderBy,
+    OrderByKind, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier, TableFactor,
+    Value,
 };
 
 use super::to_key;
 use crate::parse::snippet;
 use crate::resolve::Resolver;
+use crate::resolve::postgres::select::value_of;
+use crate::resolve::postgres::template::literal;
 use crate::resolve::scope::{Columns, OutputColumn, Scope};
+use crate::visit::change_expressions;
 
 impl Resolver<'_> {
     /// Translates the keys of ORDER BY or DISTINCT ON, in which a bare name is a selected column
@@ -43,17 +47,96 @@ impl Resolver<'_> {
         are_jsonb
     }
 
-    /// Replaces the `jsonb` values in ORDER BY with their keys.
+    /// Replaces the `jsonb` values in ORDER BY with their keys. `select` is the query's body, if it
+    /// is a SELECT.
     pub(in crate::resolve) fn order_by_keys(
         order_by: &mut OrderBy,
         are_jsonb: &[bool],
         selected: &Columns,
+        select: Option<&Select>,
     ) {
-        for (key, _) in keys_of(order_by).zip(are_jsonb).filter(|(_, is_jsonb)| **is_jsonb) {
-            if let Some((_, column)) = selected_column(key, selected) {
-                *key = name_of(column);
+        // DISTINCT ON sorts the input, which lacks the selected names.
+        let sorts_input = select.filter(|select| matches!(select.distinct, Some(Distinct::On(_))));
+        let items = sorts_input.map_or(&[][..], |select| &select.projection[..]);
+        replace_with_keys(keys_of(order_by), are_jsonb, selected, items);
+    }
+
+    /// Translates and resolves DISTINCT ON.
+    pub(in crate::resolve) fn distinct_on(&mut self, select: &mut Select, scope: &Scope<'_>) {
+        let Some(Distinct::On(keys)) = &mut select.distinct else { return };
+        let are_jsonb = self.translate_keys(keys.iter_mut(), &scope.aliases, scope);
+        self.names(keys, scope);
+        replace_with_keys(keys.iter_mut(), &are_jsonb, &scope.aliases, &select.projection);
+    }
+
+    /// Translates and resolves GROUP BY, and adds the key of each `jsonb` value.
+    pub(in crate::resolve) fn group_by(&mut self, select: &mut Select, scope: &Scope<'_>) {
+        let GroupByExpr::Expressions(groups, _) = &mut select.group_by else { return };
+        let kinds: Vec<_> = groups.iter_mut().map(|group| self.translate(group, scope)).collect();
+        self.names(groups, scope);
+        let is_set =
+            |group: &Expr| matches!(group, Expr::GroupingSets(_) | Expr::Rollup(_) | Expr::Cube(_));
+        if groups.iter().any(is_set) {
+            return;
+        }
+        let key_of = |(group, kind)| {
+            let position = literal(group).and_then(|_| selected_column(group, &scope.aliases));
+            if !self.has_key(position.map_or(kind, |(_, column)| &column.kind)) {
+                return None;
             }
-            to_key(key);
+            let mut key = match position {
+                Some((index, column)) => selected_value(index, column, &select.projection),
+                None => group.clone(),
+            };
+            to_key(&mut key);
+            Some(key)
+        };
+        let keys: Vec<_> = groups.iter().zip(&kinds).filter_map(key_of).collect();
+        groups.extend(keys);
+    }
+
+    /// Translates and resolves the WINDOW clause.
+    pub(in crate::resolve) fn named_windows(&mut self, select: &mut Select, scope: &Scope<'_>) {
+        for NamedWindowDefinition(_, window) in &mut select.named_window {
+            let NamedWindowExpr::WindowSpec(window) = window else { continue };
+            let order = window.order_by.iter_mut().map(|key| &mut key.expr);
+            for key in window.partition_by.iter_mut().chain(order) {
+                let kind = self.translate(key, scope);
+                if self.has_key(&kind) {
+                    to_key(key);
+                }
+            }
+            self.translate_all(&mut window.window_frame, scope);
+        }
+        self.names(&mut select.named_window, scope);
+    }
+
+    /// Turns a resolved SELECT DISTINCT with a `jsonb` column into a GROUP BY over its rows.
+    pub(in crate::resolve) fn distinct_by_value(
+        &self,
+        select: &mut Select,
+        order_by: Option<&mut OrderBy>,
+        columns: &Columns,
+    ) {
+        if select.distinct != Some(Distinct::Distinct) || !self.has_jsonb(columns) {
+            return;
+        }
+        if let Some(order_by) = order_by {
+            // Only the selected columns exist outside.
+            change_expressions(order_by, |part| {
+                let Expr::CompoundIdentifier(names) = &*part else { return };
+                let alias = select.projection.iter().find_map(|item| match item {
+                    SelectItem::ExprWithAlias { expr, alias } if expr == part => Some(alias),
+                    _ => None,
+                });
+                if let Some(name) = alias.or(names.last()) {
+                    *part = Expr::Identifier(name.clone());
+                }
+            });
+        }
+        let rows = SetExpr::Select(Box::new(Select { distinct: None, ..select.clone() }));
+        if let SetExpr::Select(grouped) = self.grouped(rows, columns, "") {
+            *select = *grouped;
         }
     }
 
@@ -137,6 +220,31 @@ fn selected_column<'c>(key: &Expr, selected: &'c Columns) -> Option<(usize, &'c 
         _ => return None,
     };
     Some((index, selected.list.get(index)?))
+}
+
+/// Replaces the `jsonb` values with their keys. A selected column becomes its expression in `items`.
+fn replace_with_keys<'e>(
+    values: impl Iterator<Item = &'e mut Expr>,
+    are_jsonb: &[bool],
+    selected: &Columns,
+    items: &[SelectItem],
+) {
+    for (value, _) in values.zip(are_jsonb).filter(|(_, is_jsonb)| **is_jsonb) {
+        if let Some((index, column)) = selected_column(value, selected) {
+            *value = selected_value(index, column, items);
+        }
+        to_key(value);
+    }
+}
+
+/// Returns the expression of a selected column, or its name if `items` do not show it.
+fn selected_value(index: usize, column: &OutputColumn, items: &[SelectItem]) -> Expr {
+    let named = items.iter().find_map(|item| match item {
+        SelectItem::ExprWithAlias { expr, alias } if alias.value == column.name => Some(expr),
+        _ => None,
+    });
+    let value = named.or_else(|| items.iter().map_while(value_of).nth(index));
+    value.cloned().unwrap_or_else(|| name_of(column))
 }
 
 fn name_of(column: &OutputColumn) -> Expr {
