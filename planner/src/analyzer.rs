@@ -33,8 +33,8 @@ use crate::coerce::recursion::analyze_recursion;
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
     arguments, arithmetic, common_type, conversions, decimals, flink_arguments, literals, map_keys,
-    quotients, range_frames, related_arguments, row_casts, set_operations, time_precision,
-    time_zones, type_hints, wide_sums,
+    null_arrays, quotients, range_frames, related_arguments, row_casts, set_operations,
+    time_precision, time_zones, type_hints, wide_sums,
 };
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
@@ -97,7 +97,9 @@ pub(crate) fn prepare(
             &|expr, schema| Ok(flink_arguments::widen_flink_arguments(expr, schema, semantics)),
             &|expr, schema| common_type::unify_operand_types(expr, schema, functions),
             &|expr, schema| related_arguments::unify_argument_types(expr, schema, context),
+            &|expr, _| null_arrays::guard_null_arrays(expr, semantics.version),
             &|expr, schema| row_casts::cast_rows_by_position(expr, schema, functions),
+            &|expr, _| Ok(arguments::fold_rounded_places(expr, semantics.version)),
             &|expr, schema| arguments::widen_rounded_decimals(expr, schema),
             &|expr, schema| Ok(type_hints::annotate_deep_chains(expr, schema)),
         ],

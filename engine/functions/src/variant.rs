@@ -66,6 +66,8 @@ const FAMILIES: &[&[Variant]] = &[
     super::postgres::interval_input::VARIANTS,
     // Time zones
     super::scalar::datetime::current_time::VARIANTS,
+    // PostgreSQL's functions
+    super::postgres::variants::VARIANTS,
     // Aggregates
     super::aggregate::composite::VARIANTS,
 ];

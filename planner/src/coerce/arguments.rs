@@ -9,6 +9,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
+use rainstorm_core::semantics::SemanticsVersion;
 
 use crate::check::constants::constant_value;
 
@@ -26,6 +27,21 @@ pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
         }
     }
     if changed { Transformed::yes(expr) } else { Transformed::no(expr) }
+}
+
+/// Folds the places of ROUND before coercion, from version 4 on. The expression around the call
+/// would otherwise be coerced for a type that the call later loses.
+pub(crate) fn fold_rounded_places(mut expr: Expr, version: SemanticsVersion) -> Transformed<Expr> {
+    if let Expr::ScalarFunction(call) = &mut expr
+        && version >= SemanticsVersion::V4
+        && let ("round", [_, places]) = (call.func.name(), call.args.as_mut_slice())
+        && matches!(places, Expr::Cast(_) | Expr::Negative(_) | Expr::BinaryExpr(_))
+        && let Some(value) = constant_value(places).filter(|value| !value.is_null())
+    {
+        *places = Expr::Literal(value, None);
+        return Transformed::yes(expr);
+    }
+    Transformed::no(expr)
 }
 
 /// Casts the dates of TIMESTAMPDIFF to the unit of its other time. DataFusion would cast both to

@@ -10,6 +10,7 @@ pub(crate) mod decimals;
 pub(crate) mod flink_arguments;
 pub(crate) mod literals;
 pub(crate) mod map_keys;
+pub(crate) mod null_arrays;
 pub(crate) mod quotients;
 pub(crate) mod range_frames;
 pub(crate) mod recursion;

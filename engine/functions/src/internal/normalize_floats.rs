@@ -73,7 +73,8 @@ impl ScalarUDFImpl for EqualFloats {
     }
 }
 
-fn equal_floats(array: &ArrayRef, zero: f32) -> ArrayRef {
+/// Makes all NaNs equal, and adds `zero` to all other floats. Other types stay as they are.
+pub(crate) fn equal_floats(array: &ArrayRef, zero: f32) -> ArrayRef {
     match array.data_type() {
         DataType::Float32 => {
             let equal = |number: f32| if number.is_nan() { f32::NAN } else { number + zero };

@@ -9,11 +9,13 @@ use arrow::compute::kernels::zip::zip;
 use arrow::compute::{cast, filter, not, take};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
+use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use rainstorm_core::postgres::array;
 
 use super::row::Takes::{Text, Texts};
 use super::row::{Row, check_size, invalid_input, strict, with_nulls};
+use crate::internal::normalize_floats::equal_floats;
 use crate::udf::SimpleUdf;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -25,9 +27,16 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }
         _ => None,
     };
+    let first = |found: &[DataType]| found[0].clone();
     vec![
-        SimpleUdf::coercing("postgres_array_replace", takes, |found| found[0].clone(), replace)
-            .udf(),
+        SimpleUdf::coercing("postgres_array_replace", takes, first, |args| {
+            replace(args, Arc::clone)
+        })
+        .udf(),
+        SimpleUdf::coercing("postgres_array_replace_v4", takes_common_type, first, |args| {
+            replace(args, |values| equal_floats(values, 0.0))
+        })
+        .udf(),
         strict("postgres_array", &[Text], |row| {
             array::parse(row.text(0)).map(Some).ok_or_else(|| invalid_input("array", row.text(0)))
         }),
@@ -39,6 +48,25 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }),
         with_nulls("postgres_string_to_array", &[Text, Text, Text], 1, |row| Ok(Some(split(row)))),
     ]
+}
+
+/// Takes an array and one or two values, and gives the elements and the values their common type.
+fn takes_common_type(found: &[DataType]) -> Option<Vec<DataType>> {
+    let [DataType::List(element), values @ ..] = found else { return None };
+    let common = values.iter().fold(element.data_type().clone(), |common, value| {
+        let wider = match (&common, value) {
+            (DataType::Decimal128(..), DataType::Float32 | DataType::Float64) => {
+                Some(value.clone())
+            }
+            _ if common.is_floating() && value.is_decimal() => None,
+            _ if common.is_numeric() != value.is_numeric() => None,
+            _ => comparison_coercion(&common, value),
+        };
+        wider.unwrap_or(common)
+    });
+    let array = DataType::new_list(common.clone(), true);
+    let types = [array].into_iter().chain(values.iter().map(|_| common.clone()));
+    (1..=2).contains(&values.len()).then(|| types.collect())
 }
 
 fn split(row: Row<'_>) -> Vec<Option<String>> {
@@ -54,7 +82,8 @@ fn split(row: Row<'_>) -> Vec<Option<String>> {
 }
 
 /// Replaces the elements that equal the second argument with the third, or else removes them.
-fn replace(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+/// Values are equal if their results of `key` are.
+fn replace(args: &ScalarFunctionArgs, key: fn(&ArrayRef) -> ArrayRef) -> Result<ArrayRef> {
     let lists = args.args[0].to_array(args.number_rows)?;
     let lists = lists.as_list::<i32>();
     let offsets = lists.value_offsets();
@@ -70,7 +99,7 @@ fn replace(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         let values = cast(&args.args[argument].to_array(lists.len())?, elements.data_type())?;
         Ok(take(&values, &rows, None)?)
     };
-    let is_equal: BooleanArray = not_distinct(&elements, &spread(1)?)?;
+    let is_equal: BooleanArray = not_distinct(&key(&elements), &key(&spread(1)?))?;
     let (elements, lengths): (_, Vec<_>) = if args.args.len() > 2 {
         (zip(&is_equal, &spread(2)?, &elements)?, lists.offsets().lengths().collect())
     } else {

@@ -37,6 +37,14 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         strict("postgres_to_instant", &[Takes::Local, Text], |row| {
             Ok(Some(Instant(instant_of(row.micros(0), named_zone(row.text(1))?))))
         }),
+        strict("postgres_to_local_v4", &[Takes::Instant, Text], |row| {
+            let instant = row.micros(0);
+            let zone = abbreviated_zone(row.text(1))?;
+            Ok(Some(Local(instant.saturating_add(offset(instant, zone)))))
+        }),
+        strict("postgres_to_instant_v4", &[Takes::Local, Text], |row| {
+            Ok(Some(Instant(instant_of(row.micros(0), abbreviated_zone(row.text(1))?))))
+        }),
         strict("postgres_in_zone", &[Takes::Local, Text], |row| {
             Ok(Some(Instant(instant_of(row.micros(0), row.zone(1)?))))
         }),
@@ -60,6 +68,13 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             Ok(Some(Local(row.micros(1))))
         }),
     ]
+}
+
+/// Like [`named_zone`], but a name that is both a region and an abbreviation is the abbreviation.
+fn abbreviated_zone(name: &str) -> Result<Zone> {
+    let offsets = [("WET", "UTC"), ("CET", "UTC-1"), ("MET", "UTC-1"), ("EET", "UTC-2")];
+    let found = offsets.iter().find(|(abbreviation, _)| abbreviation.eq_ignore_ascii_case(name));
+    named_zone(found.map_or(name, |(_, offset)| offset))
 }
 
 /// Reads the zone of AT TIME ZONE, in which a positive offset lies west of Greenwich.

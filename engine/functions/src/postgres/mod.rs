@@ -13,9 +13,11 @@ mod number_pattern;
 mod numbers;
 mod output;
 mod powers;
+mod proportions;
 mod regexp;
 mod row;
 mod strings;
+pub(crate) mod variants;
 
 use std::sync::Arc;
 
@@ -39,6 +41,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
         numbers::functions(),
         output::functions(),
         powers::functions(),
+        proportions::functions(),
         regexp::functions(),
         strings::functions(),
     ]

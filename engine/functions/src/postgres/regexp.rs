@@ -26,11 +26,21 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             let all = regex.captures_iter(row.text(0)).take(count(row));
             Ok(Some(all.map(|found| groups(&found)).collect::<Vec<_>>()))
         }),
+        strict("postgres_regexp_matches_v4", &[Text, Text, Text], |row| {
+            let regex = compiled(row)?;
+            let all = matches(&regex, row.text(0)).take(count(row));
+            Ok(Some(all.map(|found| groups(&found)).collect::<Vec<_>>()))
+        }),
         strict("postgres_regexp_substr", &[Text, Text, Text], |row| {
             Ok(compiled(row)?.find(row.text(0)).map(|found| found.as_str().to_owned()))
         }),
         strict("postgres_regexp_split", &[Text, Text, Text], split),
-        strict("postgres_regexp_replace", &[Text, Text, Text, Text], replace),
+        strict("postgres_regexp_replace", &[Text, Text, Text, Text], |row| {
+            replace(row, compiled(row)?.captures_iter(row.text(0)))
+        }),
+        strict("postgres_regexp_replace_v4", &[Text, Text, Text, Text], |row| {
+            replace(row, matches(&*compiled(row)?, row.text(0)))
+        }),
     ]
 }
 
@@ -47,6 +57,22 @@ fn compiled(row: Row<'_>) -> Result<Rc<Regex>> {
                 exec_datafusion_err!("invalid regular expression '{}': {reason}", row.text(1))
             })
         })
+    })
+}
+
+/// Finds all matches. Unlike `Regex::captures_iter`, it includes an empty match that directly
+/// follows another match, so `.*` matches twice.
+fn matches<'a>(regex: &'a Regex, text: &'a str) -> impl Iterator<Item = Captures<'a>> {
+    let mut start = Some(0);
+    std::iter::from_fn(move || {
+        let found = regex.captures_at(text, start?)?;
+        let whole = found.get_match();
+        start = if whole.is_empty() {
+            text[whole.end()..].chars().next().map(|next| whole.end() + next.len_utf8())
+        } else {
+            Some(whole.end())
+        };
+        Some(found)
     })
 }
 
@@ -123,9 +149,9 @@ fn split(row: Row<'_>) -> Result<Option<Vec<Option<String>>>> {
     Ok(Some(parts))
 }
 
-fn replace(row: Row<'_>) -> Result<Option<String>> {
+fn replace<'a>(row: Row<'a>, all: impl Iterator<Item = Captures<'a>>) -> Result<Option<String>> {
     let (text, mut replaced, mut copied) = (row.text(0), String::new(), 0);
-    for found in compiled(row)?.captures_iter(text).take(count(row)) {
+    for found in all.take(count(row)) {
         let group = |number: usize| found.get(number).map_or("", |group| group.as_str());
         let whole = found.get_match();
         replaced.push_str(&text[copied..whole.start()]);

@@ -21,6 +21,21 @@ const RESERVED: &str = "all and any array as asc both case cast check column con
     current_date current_user default desc distinct do else false for foreign grant in join left \
     like not null on only or primary references right table then to true unique user using when \
     window";
+/// The keywords that PostgreSQL 15 does not allow as every kind of name.
+const KEYWORDS: &str = "\
+    all analyse analyze and any array as asc asymmetric authorization between bigint binary bit \
+    boolean both case cast char character check coalesce collate collation column concurrently \
+    constraint create cross current_catalog current_date current_role current_schema \
+    current_time current_timestamp current_user dec decimal default deferrable desc distinct do \
+    else end except exists extract false fetch float for foreign freeze from full grant greatest \
+    group grouping having ilike in initially inner inout int integer intersect interval into is \
+    isnull join lateral leading least left like limit localtime localtimestamp national natural \
+    nchar none normalize not notnull null nullif numeric offset on only or order out outer \
+    overlaps overlay placing position precision primary real references returning right row \
+    select session_user setof similar smallint some substring symmetric table tablesample then \
+    time timestamp to trailing treat trim true union unique user using values varchar variadic \
+    verbose when where window with xmlattributes xmlconcat xmlelement xmlexists xmlforest \
+    xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable";
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
@@ -46,11 +61,19 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             };
             bytes.map(Some).ok_or_else(|| invalid_input(row.text(1), row.text(0)))
         }),
-        strict("postgres_quote_ident", &[Text], |row| Ok(Some(quote_ident(row.text(0))))),
+        strict("postgres_quote_ident", &[Text], |row| {
+            Ok(Some(quote_ident(row.text(0), is_reserved_by_parser)))
+        }),
+        strict("postgres_quote_ident_v4", &[Text], |row| {
+            Ok(Some(quote_ident(row.text(0), is_keyword)))
+        }),
         with_nulls("postgres_quote", &[Text], 0, |row| Ok(Some(quote(row.optional_text(0))))),
         strict("postgres_quote_literal", &[Text], |row| Ok(Some(quote(Some(row.text(0)))))),
         strict("postgres_format", &[Text, Texts], |row| {
-            format(row.text(0), &row.texts(1)).map(Some)
+            format(row.text(0), &row.texts(1), is_reserved_by_parser).map(Some)
+        }),
+        strict("postgres_format_v4", &[Text, Texts], |row| {
+            format(row.text(0), &row.texts(1), is_keyword).map(Some)
         }),
         strict("postgres_size", &[Int], |row| Ok(Some(pretty_size(row.int(0))))),
     ]
@@ -82,14 +105,21 @@ fn encode(row: Row<'_>) -> Result<Option<String>> {
     }
 }
 
-fn quote_ident(name: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '_';
+fn is_keyword(name: &str) -> bool {
+    KEYWORDS.split(' ').any(|word| word == name)
+}
+
+fn is_reserved_by_parser(name: &str) -> bool {
     let keyword = ALL_KEYWORDS.binary_search(&name.to_ascii_uppercase().as_str());
-    let is_reserved = RESERVED.split(' ').any(|word| word == name)
-        || keyword.is_ok_and(|at| RESERVED_FOR_COLUMN_ALIAS.contains(&ALL_KEYWORDS_INDEX[at]));
+    RESERVED.split(' ').any(|word| word == name)
+        || keyword.is_ok_and(|at| RESERVED_FOR_COLUMN_ALIAS.contains(&ALL_KEYWORDS_INDEX[at]))
+}
+
+fn quote_ident(name: &str, is_reserved: fn(&str) -> bool) -> String {
+    let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '_');
     if name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(is_plain)
-        && !is_reserved
+        && !is_reserved(name)
     {
         return name.to_owned();
     }
@@ -103,7 +133,7 @@ fn quote(text: Option<&str>) -> String {
 }
 
 /// Fills the specifiers `%[position$][-][width]{s|I|L}`.
-fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
+fn format(pattern: &str, values: &[Option<&str>], is_reserved: fn(&str) -> bool) -> Result<String> {
     let invalid = || exec_datafusion_err!("FORMAT has an invalid specifier or too few arguments");
     let (mut text, mut rest, mut next) = (String::new(), pattern, 0);
     while let Some((before, after)) = rest.split_once('%') {
@@ -121,7 +151,7 @@ fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
         next = position.map_or(Ok(next + 1), str::parse::<usize>).map_err(|_| invalid())?;
         let value = match (kind, *values.get(next.wrapping_sub(1)).ok_or_else(invalid)?) {
             ('s', value) => value.unwrap_or_default().to_owned(),
-            ('I', Some(name)) => quote_ident(name),
+            ('I', Some(name)) => quote_ident(name, is_reserved),
             ('L', value) => quote(value),
             _ => return Err(invalid()),
         };

@@ -13,6 +13,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::floats::Purpose;
 use super::query::nulls_last;
 use super::signatures::{Match, Parameter};
 use super::template::{Template, literal, number, order_distinct_values, string, taken, text};
@@ -237,7 +238,10 @@ impl Resolver<'_> {
     ) {
         for (index, (argument, kind)) in arguments.zip(kinds).enumerate() {
             match (found.signature.parameter(index), found.wanted(index)) {
-                (Parameter::Shared { .. }, Some(wanted)) => self.give_type(argument, kind, &wanted),
+                (Parameter::Shared { .. }, Some(wanted)) => {
+                    self.give_type(argument, kind, &wanted);
+                    self.match_float(argument, kind, &wanted, Purpose::Value);
+                }
                 // A function that reads JSON checks it, and binding converts what only it knows.
                 (_, Some(Kind::Json)) if kind.is_text() => {}
                 (_, Some(wanted)) if *kind == Kind::Other && wanted != Kind::Jsonb => {}

@@ -212,6 +212,18 @@ impl Resolver<'_> {
                 let half = format!("$0 + INTERVAL '{} microseconds'", 10_u32.pow(6 - digits) / 2);
                 *expr = cast(self.filled(&half, &[taken(expr)]), custom_type(declared));
             }
+            (Kind::Time, ..)
+                if self.is_postgres()
+                    && self.version() >= SemanticsVersion::V4
+                    && let Some(digits @ ..3) = digits_of(sql) =>
+            {
+                let half = 10_u32.pow(6 - digits) / 2;
+                let rounded = format!(
+                    "CAST(CAST(postgres_time(CAST($0 AS STRING)) + INTERVAL '{half} microseconds' \
+                     AS TIMESTAMP({digits})) AS TIME)"
+                );
+                *expr = self.filled(&rounded, &[taken(expr)]);
+            }
             // The cast keeps a NULL or a parameter typed, and a name from being a literal.
             _ if from.is_like(&to)
                 && to != Kind::Interval

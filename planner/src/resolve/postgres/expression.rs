@@ -9,6 +9,7 @@ use sqlparser::ast::{
 
 use super::casts::{array_of, decimal_literal};
 use super::each_operand;
+use super::floats::Purpose;
 use super::template::{literal, number, string, taken, text};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::interval::{length_of, of_parts};
@@ -46,10 +47,13 @@ impl Resolver<'_> {
                 let (tests, results): (Vec<_>, Vec<_>) =
                     conditions.iter_mut().map(|it| (&mut it.condition, &mut it.result)).unzip();
                 self.comparable(operand.as_deref_mut().into_iter().chain(tests), scope);
-                self.unify(results.into_iter().chain(else_result.as_deref_mut()), scope).settled()
+                let results = results.into_iter().chain(else_result.as_deref_mut());
+                self.unify(results, Purpose::Value, scope).settled()
             }
             Expr::InList { expr, list, .. } => {
-                self.compared([&mut **expr].into_iter().chain(list), scope)
+                let purpose = Purpose::of_list(list);
+                self.comparable_for([&mut **expr].into_iter().chain(list), purpose, scope);
+                Kind::Boolean
             }
             Expr::InSubquery { expr, subquery, .. } => {
                 self.in_query(expr, subquery, scope);
@@ -88,6 +92,7 @@ impl Resolver<'_> {
     pub(super) fn unify<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
+        purpose: Purpose,
         scope: &Scope<'_>,
     ) -> Kind {
         let typed = exprs.into_iter().map(|expr| (self.typed(expr, scope), expr));
@@ -95,6 +100,7 @@ impl Resolver<'_> {
         let common = Kind::common(typed.iter().map(|(kind, _)| kind));
         for (kind, expr) in typed {
             self.give_type(expr, &kind, &common);
+            self.match_float(expr, &kind, &common, purpose);
         }
         common
     }
@@ -182,8 +188,20 @@ impl Resolver<'_> {
         let is_least = matches!(literal(operand), Some(Value::Number(digits, _)) if format!("-{digits}") == i32::MIN.to_string());
         let kind = self.typed(operand, scope);
         match op {
+            UnaryOperator::Minus if let Some(negated) = self.negated_interval(operand) => {
+                *expr = negated;
+                kind
+            }
             UnaryOperator::Not => Kind::Boolean,
             UnaryOperator::Minus if is_least => Kind::Int,
+            UnaryOperator::BitwiseNot
+                if kind == Kind::SmallInt
+                    && self.is_postgres()
+                    && self.version() >= SemanticsVersion::V4 =>
+            {
+                *expr = self.filled("CAST(-1 - $0 AS SMALLINT)", &[taken(operand)]);
+                kind
+            }
             UnaryOperator::BitwiseNot if kind.is_integer() && self.is_postgres() => {
                 *expr = self.filled("-1 - $0", &[taken(operand)]);
                 Kind::common([&kind, &Kind::Int])
@@ -191,6 +209,17 @@ impl Resolver<'_> {
             _ if kind == Kind::Untyped => Kind::Other,
             _ => kind,
         }
+    }
+
+    /// Negates an interval literal that is more than one unsigned number. DataFusion would put a minus
+    /// before its text, which negates only the first field.
+    pub(super) fn negated_interval(&self, operand: &Expr) -> Option<Expr> {
+        let Expr::Interval(interval) = operand else { return None };
+        let is_number = string(&interval.value)?.bytes().all(|byte| byte.is_ascii_digit());
+        if is_number || self.version() < SemanticsVersion::V4 {
+            return None;
+        }
+        Some(of_parts(length_of(interval)?.checked_neg()?, interval.value.span()))
     }
 
     fn explicit_cast(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
@@ -245,7 +274,7 @@ impl Resolver<'_> {
 
     fn array(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
         let Expr::Array(array) = expr else { return Kind::Other };
-        let element = self.unify(&mut array.elem, scope).settled();
+        let element = self.unify(&mut array.elem, Purpose::Value, scope).settled();
         if self.is_postgres() && element.element().is_some() {
             return self.refuse(expr, "an array of several dimensions");
         }

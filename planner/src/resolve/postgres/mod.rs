@@ -9,7 +9,8 @@
 //! In the other dialects it rewrites only what they lack: PostgreSQL's own functions and operators,
 //! and values of `json`, `jsonb` and `uuid`.
 //!
-//! - `expression`: walks an expression; `operators`, `calls`, `casts` and `rows` translate its parts
+//! - `expression`: walks an expression; `operators`, `calls`, `casts`, `floats` and `rows` translate
+//!   its parts
 //! - `signatures`: the table of functions and operators, whose right sides `template` fills
 //! - `query` and `select`: the rules for whole clauses
 //! - `from`: functions in FROM; `names`: the names of columns; `jsonb`: comparisons of `jsonb`
@@ -17,6 +18,7 @@
 mod calls;
 mod casts;
 mod expression;
+mod floats;
 mod from;
 mod jsonb;
 mod names;
@@ -30,7 +32,7 @@ mod template;
 use std::ops::ControlFlow;
 
 use rainstorm_core::semantics::SemanticsVersion;
-use sqlparser::ast::{Expr, FormatClause, Query, VisitMut, VisitorMut};
+use sqlparser::ast::{Expr, FormatClause, Query, UnaryOperator, VisitMut, VisitorMut};
 
 pub(super) use self::names::column_name;
 pub(crate) use self::query::Target;
@@ -101,6 +103,9 @@ impl Resolver<'_> {
             }
             Expr::BinaryOp { op, .. } => has_new_form(&op.to_string()),
             Expr::Cast { data_type, .. } => expression::is_new_type(&data_type.to_string()),
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } => {
+                self.negated_interval(expr).is_some()
+            }
             Expr::Interval(interval) => length_of(interval).is_none(),
             Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } => {
                 template::string(right).is_some()

@@ -19,6 +19,7 @@ use sqlparser::ast::{
 };
 
 use super::calls::values;
+use super::floats::Purpose;
 use super::template::taken;
 use crate::parse::{call, snippet};
 use crate::resolve::Resolver;
@@ -43,8 +44,18 @@ impl Resolver<'_> {
         exprs: impl IntoIterator<Item = &'e mut Expr>,
         scope: &Scope<'_>,
     ) -> Kind {
+        self.comparable_for(exprs, Purpose::Comparison, scope)
+    }
+
+    /// Like [`comparable`](Self::comparable), with the rule by which the expressions get one type.
+    pub(super) fn comparable_for<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+        purpose: Purpose,
+        scope: &Scope<'_>,
+    ) -> Kind {
         let mut exprs: Vec<_> = exprs.into_iter().collect();
-        let kind = self.unify(exprs.iter_mut().map(|expr| &mut **expr), scope);
+        let kind = self.unify(exprs.iter_mut().map(|expr| &mut **expr), purpose, scope);
         if self.has_key(&kind) {
             exprs.into_iter().for_each(to_key);
         }
