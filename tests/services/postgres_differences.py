@@ -1,0 +1,195 @@
+"""The differences from PostgreSQL that the generated expressions meet.
+
+The name of a rule begins with the subject of its row in docs/coming-from-postgres.md. A rule gets
+an expression whose operands have the same values in both systems.
+"""
+
+import math
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from decimal import Context, Decimal
+
+from expressions import Expression
+
+# The oids of types.
+FLOAT8 = 701
+TIME = 1083
+TIMESTAMP = 1114
+INTERVAL = 1186
+NUMERICS = 1231
+NUMERIC = 1700
+
+EXACT = Context(prec=1000)
+LAST_PLACE = Decimal("1e-18")
+NOT_FINITE = ("NaN", "Infinity", "-Infinity")
+EQUAL_INTERVALS = ({"1 day", "24:00:00"}, {"1 mon", "30 days"}, {"-1 mons", "-30 days"})
+# PostgreSQL's messages for arguments that Rainstorm accepts.
+ACCEPTED_ERRORS = (
+    "timestamps cannot be binned into intervals containing months or years",
+    "cannot delete from object using integer index",
+    "cannot delete from scalar",
+    "cannot delete path in scalar",
+    "cannot set path in scalar",
+    "is not an integer",
+    "dimension values cannot be null",
+    "array size exceeds the maximum allowed",
+)
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A value as text and its type, or an error that begins with its SQLSTATE."""
+
+    text: str | None
+    type_oid: int
+    error: str = ""
+
+
+@dataclass(frozen=True)
+class Difference:
+    expression: Expression
+    ours: Answer
+    theirs: Answer
+    # PostgreSQL's answers for the operands.
+    operands: tuple[Answer, ...] = ()
+
+    def has_form(self, pattern: str) -> bool:
+        return re.search(pattern, self.expression.form) is not None
+
+    def values(self, *type_oids: int) -> tuple[str, str] | None:
+        """Returns our value and theirs, if both have the same one of these types."""
+        ours, theirs = self.ours, self.theirs
+        if ours.text is None or theirs.text is None or ours.type_oid != theirs.type_oid:
+            return None
+        return (ours.text, theirs.text) if ours.type_oid in type_oids else None
+
+
+def numbers(text: str) -> list[Decimal | None]:
+    """Reads a number, or an array of numbers."""
+    elements = text.strip("{}").split(",")
+    return [None if element in ("NULL", "") else Decimal(element) for element in elements]
+
+
+def is_close(ours: Decimal | None, theirs: Decimal | None) -> bool:
+    """Returns whether two numbers agree in the places that both show, and at least in 16 digits."""
+    if ours is None or theirs is None:
+        return ours is theirs
+    their_place = Decimal(1).scaleb(int(theirs.as_tuple().exponent))
+    place = max(LAST_PLACE, min(their_place, abs(theirs) / 10**15))
+    return abs(EXACT.subtract(ours, theirs)) <= place
+
+
+def trailing_zeros(difference: Difference) -> bool:
+    values = difference.values(NUMERIC, NUMERICS)
+    return values is not None and numbers(values[0]) == numbers(values[1])
+
+
+def places_of_numeric(difference: Difference) -> bool:
+    values = difference.values(NUMERIC, NUMERICS)
+    is_rounded = difference.has_form(r" [*/^] |^(power|sqrt|ln|log|exp)\(|AS NUMERIC")
+    if values is None or not is_rounded:
+        return False
+    ours, theirs = map(numbers, values)
+    return len(ours) == len(theirs) and all(map(is_close, ours, theirs))
+
+
+def last_digit_of_float(difference: Difference) -> bool:
+    values = difference.values(FLOAT8)
+    if values is None or not difference.has_form(r"^(cbrt|degrees|exp|ln|log10|power|sin)\("):
+        return False
+    return math.isclose(float(values[0]), float(values[1]), rel_tol=1e-15)
+
+
+def float_out_of_range(difference: Difference) -> bool:
+    is_refused = re.match(r"22003 .*value out of range: (over|under)flow", difference.theirs.error)
+    return bool(is_refused) and difference.ours.text in ("Infinity", "-Infinity", "0", "-0")
+
+
+def function_of_special_float(difference: Difference) -> bool:
+    is_special = any(operand.text in NOT_FINITE for operand in difference.operands)
+    is_function = difference.has_form(r"^(sign|sin|power)\(|^\$numeric / \$float|^\$float / ")
+    return is_special and is_function and difference.ours.text in NOT_FINITE
+
+
+def milliseconds_of_time(difference: Difference) -> bool:
+    values = difference.values(TIME)
+    return values is not None and values[0] == cut_to_milliseconds(values[1])
+
+
+def milliseconds_of_sum(difference: Difference) -> bool:
+    values = difference.values(TIMESTAMP)
+    if values is None or not difference.has_form(r"^\$\w+ [+-] \$\w+$"):
+        return False
+    ours, theirs = map(datetime.fromisoformat, values)
+    return ours.microsecond % 1000 == 0 and abs(ours - theirs) < timedelta(milliseconds=1)
+
+
+def cut_to_milliseconds(time: str) -> str:
+    return time[:12].rstrip("0").rstrip(".") if "." in time else time
+
+
+def tie_before_2000(difference: Difference) -> bool:
+    values = difference.values(TIMESTAMP)
+    if values is None or not difference.has_form(r"AS TIMESTAMP\(0\)"):
+        return False
+    ours, theirs = map(datetime.fromisoformat, values)
+    is_tie = any(".5" in (operand.text or "") for operand in difference.operands)
+    return is_tie and theirs.year < 2000 and ours - theirs == timedelta(seconds=1)
+
+
+def equal_intervals(difference: Difference) -> bool:
+    values = difference.values(INTERVAL)
+    if values is None or not difference.has_form(r"^(greatest|least)\("):
+        return False
+    return any(set(values) <= equal for equal in EQUAL_INTERVALS)
+
+
+def order_of_null_elements(difference: Difference) -> bool:
+    arrays = (operand.text or "" for operand in difference.operands)
+    has_null = any(re.search(r"[{,]NULL[,}]", array) for array in arrays)
+    orders = r"^\$(ints|texts|floats) [<>]=? |^(greatest|least)\(\$ints"
+    return has_null and difference.has_form(orders) and not difference.theirs.error
+
+
+def element_of_json_scalar(difference: Difference) -> bool:
+    if not difference.has_form(r"^\$jsonb ->>? \$small") or difference.ours.text is not None:
+        return False
+    document, index = (operand.text or "" for operand in difference.operands)
+    return not document.startswith(("[", "{")) and index in ("0", "-1")
+
+
+def unneeded_operand(difference: Difference) -> bool:
+    """An operand fails in PostgreSQL, and the result does not depend on it."""
+    fails = any(operand.error for operand in difference.operands)
+    if not fails or not difference.theirs.error:
+        return False
+    has_null = any(not operand.error and operand.text is None for operand in difference.operands)
+    is_conditional = r"^CASE |^coalesce|\b(AND|OR|IN|OVERLAPS)\b|IS (NOT )?NULL|^\(\$int, "
+    return has_null or difference.has_form(is_conditional)
+
+
+def further_arguments(difference: Difference) -> bool:
+    return any(message in difference.theirs.error for message in ACCEPTED_ERRORS)
+
+
+RULES: dict[str, Callable[[Difference], bool]] = {
+    "`numeric`: trailing zeros": trailing_zeros,
+    "`numeric`: 18 places": places_of_numeric,
+    "floats: the last digit": last_digit_of_float,
+    "floats: out of range": float_out_of_range,
+    "floats: NaN and infinity": function_of_special_float,
+    "`time`: milliseconds": milliseconds_of_time,
+    "`timestamp(p)`: sums": milliseconds_of_sum,
+    "`timestamp(p)`: ties": tie_before_2000,
+    "`interval`: equal lengths": equal_intervals,
+    "rows and arrays: NULL elements": order_of_null_elements,
+    "JSON scalars: elements": element_of_json_scalar,
+    "errors: an unneeded operand": unneeded_operand,
+    "errors: further arguments": further_arguments,
+}
+
+
+def listed_difference(difference: Difference) -> str | None:
+    return next((name for name, applies in RULES.items() if applies(difference)), None)
