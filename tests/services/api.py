@@ -16,8 +16,10 @@ Event = tuple[str, Any]
 class Api:
     """Calls the API as a local account, or with a password or a token."""
 
-    def __init__(self, url: str, login: tuple[str, str] | str | None = None) -> None:
-        self.url = url
+    def __init__(
+        self, url: str, login: tuple[str, str] | str | None = None, schema: str | None = None
+    ) -> None:
+        self.url, self.schema = url, schema
         self.session = requests.Session()
         self.session.trust_env = False
         if isinstance(login, str):
@@ -28,10 +30,14 @@ class Api:
     @staticmethod
     def of(rainstorm: Rainstorm, master: str = "m1") -> "Api":
         """Returns a client of the address that a master has printed last."""
-        return Api(re.findall(r"console: (https?://[\w.:]+)", rainstorm.log(master))[-1])
+        url = re.findall(r"console: (https?://[\w.:]+)", rainstorm.log(master))[-1]
+        return Api(url, schema=rainstorm.schema)
 
     def request(self, method: str, path: str, **options: Any) -> requests.Response:
         url = self.url + (path if path.startswith("/") else f"/api/v1/{path}")
+        if self.schema and path.startswith(("statements", "streams")) and "json" in options:
+            settings = {"search_path": self.schema} | options["json"].get("settings", {})
+            options["json"] = options["json"] | {"settings": settings}
         return self.session.request(method, url, timeout=TIMEOUT_SECONDS, **options)
 
     def get(self, route: str, **parameters: Any) -> Any:
@@ -51,7 +57,8 @@ class Api:
         """Posts rows to a table."""
         headers = {"Idempotency-Key": key, "Content-Type": kind}
         data = body.encode() if isinstance(body, str) else body
-        return self.request("POST", f"tables/{table}/rows", data=data, headers=headers)
+        name = f"{self.schema}.{table}" if self.schema else table
+        return self.request("POST", f"tables/{name}/rows", data=data, headers=headers)
 
     @contextmanager
     def follow(self, sql: str) -> Iterator[Iterator[Event]]:

@@ -12,6 +12,7 @@ from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
 from schedule import SEED
 from seaweedfs import SeaweedFs, isolated
+from shared_cluster import SharedCluster
 from sharing import SharedServers
 
 # A test mostly waits for checkpoints, timeouts and restarts.
@@ -32,6 +33,8 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if "postgres" in item.fixturenames:
             item.add_marker("postgres")
+    # An idle cluster takes CPU time too, so the shared ones start as late as possible.
+    items.sort(key=lambda item: bool(item.get_closest_marker("shared_cluster")))
     items.sort(key=lambda item: not item.get_closest_marker("long"))
 
 
@@ -90,7 +93,23 @@ def mysql(shared):
         yield server
 
 
+@pytest.fixture(scope="session")
+def binary():
+    return Path(os.environ["TEST_PROGRAM"]).resolve()
+
+
+@pytest.fixture(scope="session")
+def shared_cluster(binary, tmp_path_factory):
+    with closing(SharedCluster(binary, tmp_path_factory.mktemp("shared"))) as cluster:
+        yield cluster
+
+
 @pytest.fixture
-def rainstorm(tmp_path):
-    with closing(Rainstorm(Path(os.environ["TEST_PROGRAM"]).resolve(), tmp_path)) as program:
-        yield program
+def rainstorm(request, binary, shared_cluster, tmp_path):
+    """The program in an empty directory. With the mark `shared_cluster`, a client of that."""
+    if request.node.get_closest_marker("shared_cluster"):
+        with shared_cluster.tenant(tmp_path) as tenant:
+            yield tenant
+    else:
+        with closing(Rainstorm(binary, tmp_path)) as program:
+            yield program

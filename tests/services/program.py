@@ -18,6 +18,8 @@ class Rainstorm:
     """Commands use an embedded cluster until `start_cluster` is called."""
 
     timeout_seconds: float = TIMEOUT_SECONDS
+    # The schema of a test on a shared cluster.
+    schema: str | None = None
 
     def __init__(self, binary: Path, directory: Path) -> None:
         self.binary = binary

@@ -40,6 +40,7 @@ def compact_and_delete(rainstorm: Rainstorm, options: str) -> None:
 
 
 @pytest.mark.parametrize("options", FORMATS)
+@pytest.mark.shared_cluster
 def test_a_savepoint_is_restored_from_within_a_compacted_file(
     rainstorm: Rainstorm, options: str
 ) -> None:

@@ -21,6 +21,7 @@ def api(rainstorm):
     return Api.of(rainstorm)
 
 
+@pytest.mark.shared_cluster
 def test_results_come_as_json_csv_or_arrow(api):
     sql = """SELECT $1 AS s, $2 AS big, CAST($3 AS DECIMAL(30, 2)) AS d, $4 AS a, $5 IS NULL AS n,
         CAST($6 AS TIMESTAMP(3)) AS t, CAST('NaN' AS DOUBLE) AS f"""
@@ -55,6 +56,7 @@ def test_results_come_as_json_csv_or_arrow(api):
     assert "column 'm' of type MAP<INT" in api.run("SELECT MAP[1, 'a'] AS m").text
 
 
+@pytest.mark.shared_cluster
 def test_csv_for_spreadsheets_has_no_formulas(rainstorm, api):
     texts = ["=1+1", "+1", "-1", "@a", "\ta", "\ra", '=a,"b"', "a=1", "", None]
     body = {"sql": "SELECT t AS `=t`, -1.5 AS n FROM UNNEST($1) AS u (t)", "parameters": [texts]}
@@ -83,12 +85,14 @@ def test_csv_for_spreadsheets_has_no_formulas(rainstorm, api):
     assert refusal(refused) == (400, "invalid_request")
 
 
+@pytest.mark.shared_cluster
 def test_the_statements_of_a_request_share_a_session(api):
     answer = result(api.run("CREATE TEMPORARY VIEW v AS SELECT 7 AS n; SELECT n + $1 FROM v", 1))
     assert (answer["rows"], answer["messages"]) == ([[8]], ["view v created"])
     assert api.run("SELECT * FROM v").json()["error"]["sql_state"] == "42P01"
 
 
+@pytest.mark.shared_cluster
 def test_errors_have_one_shape(api):
     error = api.run("SELECT 'ü';\nSELECT $1,  nope", "long value").json()["error"]
     assert (error["code"], error["line"], error["column"]) == ("statement_failed", 2, 13)

@@ -50,6 +50,7 @@ def test_the_readme_goes_from_curl_to_psql(rainstorm):
     wait_until("the view has the rows", lambda: re.search(r"/home\s+\|\s+2\n", run(query)))
 
 
+@pytest.mark.shared_cluster
 def test_a_request_is_stored_whole_or_not_at_all(api):
     api.sql("""CREATE TABLE t (n INT NOT NULL, s STRING, r ROW<a ARRAY<STRING>>, twice AS n * 2,
         place BIGINT METADATA FROM 'offset', at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp')
@@ -84,6 +85,7 @@ def test_a_request_is_stored_whole_or_not_at_all(api):
     assert refusal(api.post("c", "1;a\n" * (4 << 20) + "1")) == (413, "too_large")
 
 
+@pytest.mark.shared_cluster
 def test_a_body_is_read_like_a_saved_file(api):
     api.sql("""CREATE TABLE p (first_name STRING, city STRING) WITH ('connector' = 'http');
         CREATE TABLE j (id INT, ok BOOLEAN, r ROW<a INT>) WITH ('connector' = 'http')""")
@@ -148,6 +150,7 @@ def test_only_the_catalog_has_such_tables_and_dropping_one_deletes_its_rows(rain
     assert refusal(api.post("t", json_lines(range(4)), "key")) == (422, "key_reused")
 
 
+@pytest.mark.shared_cluster
 def test_a_changed_definition_keeps_the_rows_and_must_be_able_to_read_them(api):
     def replace(columns):
         return f"CREATE OR REPLACE TABLE r ({columns}) WITH ('connector' = 'http')"
@@ -168,6 +171,7 @@ def test_a_changed_definition_keeps_the_rows_and_must_be_able_to_read_them(api):
     assert api.sql(f"SELECT * FROM r {STORED}") == [[None, "x", 1], [2, None, 5000000000]]
 
 
+@pytest.mark.shared_cluster
 def test_readers_follow_a_replaced_table_and_fail_at_the_end_of_a_dropped_one(rainstorm, api):
     api.sql(table() + table().replace(" t ", " unused ") + "CREATE TABLE copied (n BIGINT)")
     for name in ("t", "unused"):
@@ -189,6 +193,7 @@ def test_readers_follow_a_replaced_table_and_fail_at_the_end_of_a_dropped_one(ra
     assert any("the table was dropped" in line for line in lines)
 
 
+@pytest.mark.shared_cluster
 def test_a_stopped_job_fills_the_log_and_loses_nothing(rainstorm, api):
     api.sql(
         table(", 'size-limit' = '200 kb'")

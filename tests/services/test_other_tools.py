@@ -77,6 +77,7 @@ def test_pyarrow_filters_strings_also_nested(rainstorm: Rainstorm) -> None:
 
 
 @pytest.mark.parametrize("kind", ["parquet", "csv", "json"])
+@pytest.mark.shared_cluster
 def test_globs_do_not_match_staged_files(rainstorm: Rainstorm, kind: str) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
     rolling = ", 'sink.rolling-policy.rollover-interval' = '10 ms'"
@@ -102,6 +103,7 @@ def test_globs_do_not_match_staged_files(rainstorm: Rainstorm, kind: str) -> Non
     assert read(f"**/*.{kind}*") == [(-1,)]
 
 
+@pytest.mark.shared_cluster
 def test_tools_see_each_row_once_while_a_job_writes_and_compacts(rainstorm: Rainstorm) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
     create = table("t", "(n BIGINT, s STRING)", path)

@@ -69,6 +69,7 @@ def test_a_change_above_the_state_needs_no_input(rainstorm):
         wait_until(view, lambda: sorted(api.sql(f"SELECT * FROM {view}")) == rows)  # noqa: B023
 
 
+@pytest.mark.shared_cluster
 def test_an_http_table_loses_a_column_under_its_view(rainstorm):
     api = expired(rainstorm, v=SUMS)
     api.sql("ALTER TABLE t SET ('retention' = '1 h')")

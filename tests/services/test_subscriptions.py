@@ -67,6 +67,7 @@ def test_events_resume_by_their_id_after_restarts(rainstorm):
         assert Counter(map(tuple, api.sql(f"SELECT k, s FROM v WHERE k > 0 AS OF {at}"))) == rows
 
 
+@pytest.mark.shared_cluster
 def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
     rainstorm.start_cluster()
     api = Api.of(rainstorm)
@@ -90,6 +91,7 @@ def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
     assert refusal(response)[0] == 400
 
 
+@pytest.mark.shared_cluster
 def test_a_subscription_does_not_resume_in_a_later_table_of_the_same_name(rainstorm):
     rainstorm.start_cluster()
     api = Api.of(rainstorm)

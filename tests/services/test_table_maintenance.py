@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from host import wait_until
 from program import Rainstorm, Row
 
@@ -63,6 +64,7 @@ def test_short_jobs_compact_their_table(rainstorm: Rainstorm) -> None:
     assert len(files(rainstorm, "t", "*.parquet")) < 10
 
 
+@pytest.mark.shared_cluster
 def test_an_idle_job_expires_rows_and_deletes_their_files(rainstorm: Rainstorm) -> None:
     rainstorm.start_cluster()
     rainstorm.sql(table(rainstorm, "source") + "INSERT INTO source VALUES (1)")
@@ -75,6 +77,7 @@ def test_an_idle_job_expires_rows_and_deletes_their_files(rainstorm: Rainstorm) 
     assert rainstorm.job("copy")["state"] == "running"
 
 
+@pytest.mark.shared_cluster
 def test_a_savepoint_cannot_be_restored_after_truncate_but_the_job_resumes(
     rainstorm: Rainstorm,
 ) -> None:
@@ -98,6 +101,7 @@ def test_a_savepoint_cannot_be_restored_after_truncate_but_the_job_resumes(
     assert first["id"] > 1
 
 
+@pytest.mark.shared_cluster
 def test_upserts_are_not_compacted_across_a_stopped_jobs_savepoint(rainstorm: Rainstorm) -> None:
     rainstorm.start_cluster()
     options = ", 'changelog.column' = 'op', 'changelog.mode' = 'upsert'"

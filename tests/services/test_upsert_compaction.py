@@ -65,6 +65,7 @@ def test_a_paused_follower_sees_deletions_or_is_refused(rainstorm: Rainstorm, ki
     assert "delet" in str(error)
 
 
+@pytest.mark.shared_cluster
 def test_a_savepoint_is_restored_after_later_changes_were_compacted(rainstorm: Rainstorm) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
     create = upserts("t", path, ", 'compaction.grace-period' = '0 s', 'auto-compaction' = 'false'")

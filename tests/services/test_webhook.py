@@ -47,6 +47,7 @@ def ids(changes):
     return [it["after"]["id"] for it in changes]
 
 
+@pytest.mark.shared_cluster
 def test_changes_arrive_in_order_and_signed(api, receiver):
     secret = " ".join(f"whsec_{base64.b64encode(key).decode()}" for key in KEYS)
     more = f", 'secret' = '{secret}', 'header.Authorization' = 'Bearer t0ken'"
@@ -73,6 +74,7 @@ def test_changes_arrive_in_order_and_signed(api, receiver):
     assert "whsec_" not in shown
 
 
+@pytest.mark.shared_cluster
 def test_the_updates_of_many_keys_delete_none(api, receiver):
     api.sql(f"""INSERT INTO t (id, n)
         SELECT CAST(n AS INT), 1 FROM generate_series(1, 9000) AS s (n);
@@ -132,6 +134,7 @@ def test_a_message_is_repeated_unchanged_also_after_a_restart(api, rainstorm, re
 
 
 @pytest.mark.parametrize("status", [401, 410])
+@pytest.mark.shared_cluster
 def test_a_closed_endpoint_suspends_the_sink(api, receiver, status):
     api.sql(f"CREATE SINK hook FROM t {FRESH} {options(receiver)}")
     receiver.answer = lambda _: status
