@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use arrow::compute::SortOptions;
-use arrow::datatypes::FieldRef;
-use datafusion::common::DFSchema;
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::tree_node::Transformed;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
@@ -68,10 +68,14 @@ fn key_name(place: usize, schema: &DFSchema) -> String {
     name
 }
 
-/// Returns whether a call is LEAD or LAG with IGNORE NULLS. Row by row, DataFusion loses count of the
-/// values after a NULL, and does not wait for those of the next batch.
-fn skips_nulls(call: &WindowFunction, input: &DFSchema) -> Result<bool> {
-    Ok(call.params.null_treatment == Some(NullTreatment::IgnoreNulls)
+/// Returns whether a call is a LEAD or LAG that DataFusion cannot compute row by row. With IGNORE
+/// NULLS it loses count of the values after a NULL, and does not wait for those of the next batch.
+/// Under a LIMIT it does not read the later rows that a negative offset of LAG needs.
+fn needs_partition(call: &WindowFunction, input: &DFSchema) -> Result<bool> {
+    let offset = call.params.args.get(1).and_then(Expr::as_literal);
+    let offset = offset.and_then(|offset| offset.cast_to(&DataType::Int64).ok());
+    let is_negative = matches!(offset, Some(ScalarValue::Int64(Some(..0))));
+    Ok((is_negative || call.params.null_treatment == Some(NullTreatment::IgnoreNulls))
         && matches!(call.fun.name(), "lead" | "lag")
         && !call.params.args[0].get_type(input)?.is_null())
 }
@@ -86,7 +90,7 @@ fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {
         order: call.params.order_by.iter().map(options).collect(),
         output: expr.to_field(input)?.1,
     };
-    let fun = if skips_nulls(call, input)? {
+    let fun = if needs_partition(call, input)? {
         Some(reframed.over_partition())
     } else {
         reframed.stand_in()
