@@ -125,7 +125,7 @@ fn join_subqueries(
     if version < SemanticsVersion::V3 {
         return walk(plan, &[&by_key], &[]);
     }
-    let plan = dependent::join_dependent_subqueries(plan, functions)?;
+    let plan = dependent::join_dependent_subqueries(plan, version, functions)?;
     walk(plan, &[&by_key, &|plan| scalar::allow_missing_rows(plan, engine, functions)], &[])
 }
 

@@ -45,9 +45,9 @@ use crate::walk::{any_node, any_part, is_subquery, with_parts_joined};
 /// `Unsupported`, naming what is in the way.
 pub(crate) fn join_dependent_subqueries(
     plan: LogicalPlan,
+    version: SemanticsVersion,
     functions: &Registry,
 ) -> Result<LogicalPlan> {
-    let version = SemanticsVersion::V3;
     let rewritten = plan.rewrite_down(|node| {
         if let LogicalPlan::Join(join) = &node {
             let joined = lateral(join, version, functions)?;
