@@ -27,7 +27,8 @@ use crate::lower::{add_checks, free_name, part_name, physical};
 use crate::python::called_functions;
 use crate::rejects::Rejects;
 use crate::rewrite::{
-    JoinOrder, correlated, guard_plan, last_taken_number, nested_fields, optimize_batch,
+    JoinOrder, Optimization, correlated, guard_plan, last_taken_number, nested_fields,
+    optimize_batch,
 };
 use crate::session::QueryContext;
 use crate::settings::Settings;
@@ -90,22 +91,24 @@ impl BatchPlan {
         refuse_streaming(&plan)
             .and_then(|()| refuse_second_reading(&plan))
             .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
-        let (settings, order) = (&context.session.settings, JoinOrder::of(context, query));
-        Ok(Self::optimize(plan, rejects, settings, order).map_err(diagnose)?)
+        let how = Optimization::of(context, query);
+        Ok(Self::optimize(plan, rejects, &context.session.settings, how).map_err(diagnose)?)
     }
 
     fn optimize(
         plan: LogicalPlan,
         rejects: &Rejects,
         settings: &Settings,
-        order: JoinOrder,
+        mut how: Optimization,
     ) -> Result<Self> {
         let is_serial = arrival::depends_on_arrival(&plan)?;
         // The order of joins decides that of their rows.
-        let order = if is_serial { order.min(JoinOrder::Connected) } else { order };
+        if is_serial {
+            how.order = how.order.min(JoinOrder::Connected);
+        }
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
-            guard_plan(with_names_of_parts(optimized(&plan, order)?, last_taken_number(&plan)?)?)?;
+            guard_plan(with_names_of_parts(optimized(&plan, how)?, last_taken_number(&plan)?)?)?;
         let optimized = without_empty_relations(optimized)?
             .rewrite_up(nested_fields::prune_nested_fields)?
             .data;
@@ -256,8 +259,8 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
 }
 
 /// Optimizes a plan, and rejects the subqueries that DataFusion could not decorrelate.
-fn optimized(plan: &LogicalPlan, order: JoinOrder) -> Result<LogicalPlan> {
-    let optimized = optimize_batch(plan, order)?;
+fn optimized(plan: &LogicalPlan, how: Optimization) -> Result<LogicalPlan> {
+    let optimized = optimize_batch(plan, how)?;
     let mut left = None;
     optimized.apply_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());

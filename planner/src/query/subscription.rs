@@ -19,7 +19,7 @@ use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::physical;
 use crate::resolve::resolve_expression;
-use crate::rewrite::simplified;
+use crate::rewrite::{Simplify, simplified};
 use crate::script::{RowFilter, WantedKeys};
 use crate::session::QueryContext;
 
@@ -65,7 +65,8 @@ pub(crate) fn bind_row_filter(
             schema.fields().iter().filter(|field| read.iter().any(|it| it.name == *field.name()));
         let columns = Arc::new(Schema::new(read.cloned().collect::<Vec<_>>()));
         let schema = DFSchema::try_from(Arc::clone(&columns))?;
-        let condition = simplified(condition.clone(), &schema)?;
+        let condition =
+            simplified(condition.clone(), &schema, Simplify::of(&context.session.settings))?;
         let keys = split_conjunction(&condition).into_iter().find_map(compared_values);
         let keys = keys.map(|(key, values)| {
             Ok::<_, datafusion::error::DataFusionError>(WantedKeys {

@@ -20,7 +20,7 @@ use super::{Check, has_watermark};
 use crate::analyzer::analyze_expression;
 use crate::catalog::{CatalogTable, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::rewrite::{can_fail, simplified};
+use crate::rewrite::{Simplify, can_fail, simplified};
 use crate::session::QueryContext;
 use crate::stream::{Pinned, Watermark, node_of, unaliased};
 use crate::visit::Rewrite;
@@ -198,7 +198,7 @@ impl Finder<'_> {
         let context = QueryContext { session, ..self.context };
         let expr = self.except_deletions(table, check.expr)?;
         let (expr, _) = analyze_expression(expr, schema.clone(), context)?;
-        let expr = simplified(expr, &schema)?;
+        let expr = simplified(expr, &schema, Simplify::of(&session.settings))?;
         let known = self.checks.iter().filter(|(other, _)| Arc::ptr_eq(other, table));
         let is_known = known.flat_map(|(_, checks)| checks).any(|known| known.expr == expr);
         if !is_known && can_fail(&expr, &schema) {

@@ -1,5 +1,5 @@
 //! The optimizer rules for batch queries: DataFusion's, with the incorrect ones omitted or
-//! replaced.
+//! replaced. A rule that DataFusion adds does not run until it is listed here.
 
 use std::sync::Arc;
 
@@ -11,12 +11,13 @@ use datafusion::optimizer::Optimizer;
 use rainstorm_functions::aggregate_name;
 
 use super::expression::fallible::can_fail;
+use super::expression::staged::compile_staged_expressions;
 use super::overrides::eliminate_empty::EliminateEmpty;
 use super::overrides::extract_join_keys::ExtractJoinKeys;
 use super::overrides::generated_names::has_distinct_alias;
 use super::overrides::prune_projections::PruneProjections;
 use super::overrides::push_down_filters::PushDownFilters;
-use super::{JoinOrder, Rule, Rules, Simplify, run, with_ordered_joins};
+use super::{JoinOrder, Optimization, Rule, Rules, run, with_ordered_joins};
 use crate::execution::Engine;
 use crate::stream::Results;
 use crate::subquery::mark_joins::MarkSubqueries;
@@ -26,16 +27,39 @@ use crate::walk::{any_expression, any_node, has_expression};
 /// DISTINCT FROM.
 pub(super) const ELIMINATE_CROSS_JOIN: &str = "eliminate_cross_join";
 
+/// The rules that hold for every query, some of them in our corrected form. The two that extract and
+/// push down nested fields are missing, because their column names do not survive serialization.
+const ALWAYS_RIGHT: &[&str] = &[
+    "rewrite_set_comparison",
+    "optimize_unions",
+    "simplify_expressions",
+    "replace_distinct_aggregate",
+    "decorrelate_predicate_subquery",
+    "scalar_subquery_to_join",
+    "decorrelate_lateral_join",
+    "extract_equijoin_predicate",
+    "eliminate_duplicated_expr",
+    "eliminate_filter",
+    "eliminate_limit",
+    "propagate_empty_relation",
+    "eliminate_outer_join",
+    "push_down_limit",
+    "push_down_filter",
+    "eliminate_group_by_constant",
+    "optimize_projections",
+];
+
 /// Optimizes the plan of a [`Step::Batch`](crate::script::Step).
 ///
 /// # Errors
 /// If a rule fails.
-pub(crate) fn optimize_batch(plan: &LogicalPlan, order: JoinOrder) -> Result<LogicalPlan> {
-    let plan = run(batch_rules(plan, order)?, plan.clone())?;
-    with_ordered_joins(plan, order, Engine::Batch, Results::Final)
+pub(crate) fn optimize_batch(plan: &LogicalPlan, how: Optimization) -> Result<LogicalPlan> {
+    let plan =
+        run(batch_rules(plan, how)?, compile_staged_expressions(plan.clone(), how.simplify)?)?;
+    with_ordered_joins(plan, how.order, Engine::Batch, Results::Final)
 }
 
-fn batch_rules(plan: &LogicalPlan, order: JoinOrder) -> Result<Rules> {
+fn batch_rules(plan: &LogicalPlan, how: Optimization) -> Result<Rules> {
     let adds_up = has_sum(plan)?;
     let has_alias = has_distinct_alias(plan)?;
     let guards = has_guards(plan)?;
@@ -51,18 +75,16 @@ fn batch_rules(plan: &LogicalPlan, order: JoinOrder) -> Result<Rules> {
         // Below DISTINCT it treats the rows that a join repeats as equal, even if volatile calls
         // give them different values.
         "eliminate_join" => !is_volatile,
-        ELIMINATE_CROSS_JOIN => !compares_nulls && order != JoinOrder::Written,
-        // The names that they give to nested fields do not survive serialization.
-        "extract_leaf_expressions" | "push_down_leaf_projections" => false,
-        _ => true,
+        ELIMINATE_CROSS_JOIN => !compares_nulls && how.order != JoinOrder::Written,
+        other => ALWAYS_RIGHT.contains(&other),
     };
     let rules = Optimizer::new().rules.into_iter().filter(|rule| is_right(rule.name()));
     let mended = |rule: Rule| -> Rule {
         match rule.name() {
             "extract_equijoin_predicate" => Arc::new(ExtractJoinKeys::default()),
-            "push_down_filter" => Arc::new(PushDownFilters::default()),
+            "push_down_filter" => Arc::new(PushDownFilters::new(how.version)),
             "propagate_empty_relation" => Arc::new(EliminateEmpty::default()),
-            "simplify_expressions" => Arc::new(Simplify::default()),
+            "simplify_expressions" => Arc::new(how.simplify),
             "optimize_projections" => Arc::new(PruneProjections::default()),
             _ => rule,
         }

@@ -13,6 +13,7 @@ mod metadata;
 pub(crate) mod nested_fields;
 mod overrides;
 mod patterns;
+mod simplify;
 mod temporal;
 mod top_n;
 mod volatile;
@@ -53,8 +54,8 @@ pub(crate) use self::overrides::prune_projections::Inlined;
 use self::overrides::prune_projections::PruneProjections;
 use self::overrides::push_down_filters::PushDownFilters;
 pub(crate) use self::overrides::push_down_filters::keep_all_groups;
-pub(crate) use self::overrides::simplify::Simplify;
 use self::overrides::unnest_keys;
+pub(crate) use self::simplify::Simplify;
 pub(crate) use self::top_n::{first_rows, needs_top_n};
 use crate::check::sizes::with_checked_constants;
 use crate::error::{fail, unsupported};
@@ -75,6 +76,7 @@ pub(crate) type Rules = Vec<Rule>;
 pub(crate) struct Optimization {
     pub(crate) version: SemanticsVersion,
     pub(crate) order: JoinOrder,
+    simplify: Simplify,
     /// Whether the settings give state a TTL. The result then depends on what each join stores.
     has_ttl: bool,
 }
@@ -85,6 +87,7 @@ impl Optimization {
         Self {
             version: context.semantics().version,
             order: JoinOrder::of(context, query),
+            simplify: Simplify::of(&context.session.settings),
             has_ttl: context.session.settings.job_settings().state_ttl.is_some(),
         }
     }
@@ -101,7 +104,7 @@ fn rules(plan: &LogicalPlan, how: Optimization) -> Result<Rules> {
     let mut rules: Rules = vec![
         Arc::new(RewriteSetComparison::new()),
         Arc::new(OptimizeUnions::new()),
-        Arc::new(Simplify::default()),
+        Arc::new(how.simplify),
         Arc::new(ReplaceDistinctWithAggregate::new()),
         Arc::new(DecorrelatePredicateSubquery::new()),
         Arc::new(MarkSubqueries),
@@ -113,7 +116,7 @@ fn rules(plan: &LogicalPlan, how: Optimization) -> Result<Rules> {
         Arc::new(EliminateCrossJoin::new()),
         Arc::new(EliminateEmpty::default()),
         Arc::new(EliminateOuterJoin::new()),
-        Arc::new(PushDownFilters::default()),
+        Arc::new(PushDownFilters::new(how.version)),
         Arc::new(PruneProjections::default()),
     ];
     if how.order == JoinOrder::Written || batch::compares_nulls(plan)? {
@@ -123,9 +126,9 @@ fn rules(plan: &LogicalPlan, how: Optimization) -> Result<Rules> {
 }
 
 /// Returns the rules that clean up after ours.
-fn last_rules() -> Rules {
+fn last_rules(how: Optimization) -> Rules {
     vec![
-        Arc::new(Simplify::default()),
+        Arc::new(how.simplify),
         Arc::new(EliminateFilter::new()),
         Arc::new(PruneProjections::default()),
     ]
@@ -143,11 +146,12 @@ pub(crate) fn rewrite(
     how: Optimization,
 ) -> Result<LogicalPlan> {
     let has_ttl = how.has_ttl || joins::has_ttl_hint(&plan)?;
-    let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan)?)?;
+    let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan, how.simplify)?)?;
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
-    let plan = volatile::project_volatile_calls(run(rules(&plan, how)?, plan)?, results)?;
+    let plan = run(rules(&plan, how)?, staged::compile_staged_expressions(plan, how.simplify)?)?;
+    let plan = volatile::project_volatile_calls(plan, results)?;
     let order = if has_ttl { how.order.min(JoinOrder::Connected) } else { how.order };
-    let plan = top_n::detect_top_n(plan, results)?;
+    let plan = top_n::detect_top_n(plan, results, how.version)?;
     let plan = with_ordered_joins(plan, order, Engine::Streaming, results)?;
     // A Top-N emits retractions even if the OVER that it replaced did not.
     let plan = volatile::project_volatile_calls(plan, results)?;
@@ -155,20 +159,24 @@ pub(crate) fn rewrite(
     // Subqueries have only now become joins, which may need watermarks.
     let plan = watermarks::drop_unused_watermarks(&plan, awaited)?;
     let plan = watermarks::push_filters_below_watermarks(plan)?;
-    let plan = run(vec![Arc::new(PushDownFilters::default())], plan)?;
+    let plan = run(vec![Arc::new(PushDownFilters::new(how.version))], plan)?;
     let plan = walk(
         plan,
         &[&constants::propagate_filter_constants],
         &[
             &|expr, schema| Ok(durations::convert_intervals_to_durations(expr, schema)),
-            &|expr, schema| Ok(casts::eliminate_casts(expr, schema)),
+            &|expr, schema| Ok(casts::eliminate_casts(expr, schema, how.version)),
         ],
     )?;
-    let plan = metadata::drop_unused_normalizations(run(last_rules(), plan)?)?;
+    let plan = metadata::drop_unused_normalizations(run(last_rules(how), plan)?)?;
     // Their keys may no longer be needed.
-    let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
-    let plan = if has_ttl { Transformed::no(plan) } else { joins::narrow_joins(plan, results)? };
-    let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
+    let plan = if plan.transformed { run(last_rules(how), plan.data)? } else { plan.data };
+    let plan = if has_ttl {
+        Transformed::no(plan)
+    } else {
+        joins::narrow_joins(plan, results, how.simplify)?
+    };
+    let plan = if plan.transformed { run(last_rules(how), plan.data)? } else { plan.data };
     let plan = top_n::drop_unused_ranks(plan)?;
     Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
 }
@@ -197,10 +205,11 @@ fn with_ordered_joins(
 ///
 /// # Errors
 /// If a rule fails.
-pub(crate) fn simplified(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(crate) fn simplified(expr: Expr, schema: &DFSchema, simplify: Simplify) -> Result<Expr> {
     let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(schema.clone()) };
     let query = Projection::try_new(vec![expr], Arc::new(LogicalPlan::EmptyRelation(rows)))?;
-    let query = run(vec![Arc::new(Simplify::default())], LogicalPlan::Projection(query))?;
+    let query = staged::compile_staged_expressions(LogicalPlan::Projection(query), simplify)?;
+    let query = run(vec![Arc::new(simplify)], query)?;
     let query = walk(
         query,
         &[],
@@ -209,7 +218,7 @@ pub(crate) fn simplified(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     Ok(query.expressions().swap_remove(0).unalias_nested().data)
 }
 
-/// Applies optimizer rules to a plan.
+/// Applies optimizer rules to a plan whose staged expressions are compiled.
 ///
 /// # Errors
 /// If a rule fails.
@@ -219,8 +228,7 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
         .without_query_execution_start_time();
     context.alias_generator().update_min_id(last_taken_number(&plan)?);
     let optimize = |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {});
-    let optimized =
-        unnest_keys::hide_unnest_keys(staged::compile_staged_expressions(plan)?, optimize);
+    let optimized = unnest_keys::hide_unnest_keys(plan, optimize);
     optimized.and_then(with_checked_constants).map_err(|error| match error.find_root() {
         // Decorrelation lost or duplicated a column when it pulled a predicate out of a subquery.
         DataFusionError::SchemaError(..) => correlated(),

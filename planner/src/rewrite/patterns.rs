@@ -8,7 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use sqlparser::tokenizer::Span;
 
-use super::simplified;
+use super::{Simplify, simplified};
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::stream::{Recognize, node_of, plan_of, unaliased};
 use crate::types::type_sql;
@@ -18,7 +18,7 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// If a condition is no predicate.
-pub(super) fn absorb_conditions(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn absorb_conditions(plan: LogicalPlan, simplify: Simplify) -> Result<LogicalPlan> {
     let rewritten = plan.rewrite_up(|plan| {
         let LogicalPlan::Projection(select) = &plan else { return Ok(Transformed::no(plan)) };
         let Some(node) = node_of::<Recognize>(&select.input).filter(|it| it.conditions.is_none())
@@ -37,7 +37,8 @@ pub(super) fn absorb_conditions(plan: LogicalPlan) -> Result<LogicalPlan> {
             };
             match expr.get_type(&node.columns)? {
                 DataType::Boolean | DataType::Null => {
-                    simplified(expr.cast_to(&DataType::Boolean, &node.columns)?, &node.columns)
+                    let condition = expr.cast_to(&DataType::Boolean, &node.columns)?;
+                    simplified(condition, &node.columns, simplify)
                 }
                 other => refuse(format!("is a {}, not a BOOLEAN", type_sql(&other))),
             }

@@ -8,16 +8,20 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
-    Expr, FetchType, Filter, Limit, LogicalPlan, Projection, SkipType, SortExpr, Window,
-    WindowFunctionDefinition,
+    Cast, Expr, FetchType, Filter, Limit, LogicalPlan, Projection, SkipType, SortExpr, TryCast,
+    Window, WindowFunctionDefinition, binary_expr, lit,
 };
+use datafusion::logical_expr_common::casts::try_cast_literal_to_type;
 use rainstorm_core::graph::{ChangelogMode, Ranking};
+use rainstorm_core::semantics::SemanticsVersion;
 
+use super::simplify::comparison_with_literal;
 use crate::stream::{
     Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, rank_bound,
     unaliased,
@@ -28,9 +32,13 @@ use crate::stream::{
 ///
 /// # Errors
 /// If a table's options are invalid.
-pub(super) fn detect_top_n(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
+pub(super) fn detect_top_n(
+    plan: LogicalPlan,
+    results: Results,
+    version: SemanticsVersion,
+) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| match plan {
-        LogicalPlan::Filter(filter) => of_filter(filter, results),
+        LogicalPlan::Filter(filter) => of_filter(filter, results, version),
         LogicalPlan::Limit(limit) => of_limit(limit, results),
         other => Ok(Transformed::no(other)),
     })?;
@@ -109,7 +117,23 @@ pub(crate) fn first_rows(
     Ok(plan_of(TopN::try_new(input, (Vec::new(), order_by), Ranking::RowNumber, bounds, None)?))
 }
 
-fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan>> {
+/// Removes the narrowing casts from a comparison such as `CAST(rank AS INT) <= 3`. They keep every rank
+/// that the comparison accepts.
+fn without_cast(condition: &Expr) -> Option<Expr> {
+    let (mut rank, op, limit) = comparison_with_literal(condition)?;
+    while let Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) = rank
+        && (field.data_type().is_integer() || field.data_type().is_decimal())
+    {
+        rank = expr;
+    }
+    Some(binary_expr(rank.clone(), op, lit(try_cast_literal_to_type(limit, &DataType::Int64)?)))
+}
+
+fn of_filter(
+    filter: Filter,
+    results: Results,
+    version: SemanticsVersion,
+) -> Result<Transformed<LogicalPlan>> {
     let (window, columns) = match filter.input.as_ref() {
         LogicalPlan::Window(window) => (window, None),
         // Only a projection of plain columns qualifies.
@@ -129,7 +153,8 @@ fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan
     let mut last = u64::MAX;
     let mut rest = Vec::new();
     for condition in split_conjunction_owned(filter.predicate.clone()) {
-        match rank_bound(&condition, &number) {
+        let plain = without_cast(&condition).filter(|_| version >= SemanticsVersion::V4);
+        match rank_bound(plain.as_ref().unwrap_or(&condition), &number) {
             Some((bound, is_all)) => {
                 last = last.min(bound);
                 rest.extend((!is_all).then_some(condition));

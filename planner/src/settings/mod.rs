@@ -67,6 +67,8 @@ pub struct Settings {
     is_parallelism_implied: bool,
     /// Older than the current version only for a restored job.
     semantics_version: SemanticsVersion,
+    /// Whether expressions are evaluated as they are written.
+    skips_simplification: bool,
     /// Whether the session plans the job of a materialized view.
     is_view: bool,
     timeline: TimelineUse,
@@ -272,6 +274,17 @@ impl Settings {
     /// Plans queries as an earlier release did, to restore a job that it started.
     pub fn fix_semantics_version(&mut self, version: SemanticsVersion) {
         self.semantics_version = version;
+    }
+
+    /// Turns off the simplification of expressions, so that a test can compare the results.
+    #[doc(hidden)]
+    pub fn skip_simplification(&mut self) {
+        self.skips_simplification = true;
+    }
+
+    /// Returns whether [`Self::skip_simplification`] was called.
+    pub(crate) fn skips_simplification(&self) -> bool {
+        self.skips_simplification
     }
 
     /// Returns `table.exec.arithmetic-overflow`.

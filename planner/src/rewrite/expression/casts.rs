@@ -7,18 +7,22 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Case, Cast, Expr, ExprSchemable};
-use rainstorm_functions::{Arithmetic, CHECKED_CHAIN};
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::{ASSIGN, Arithmetic, CHECKED_CHAIN};
 
-use rainstorm_functions::ASSIGN;
-
+use crate::check::constants::constant_value;
 use crate::inspect::comparison::compares;
 
 /// Removes a cast that can be applied to literals, or that is redundant if BIGINT has 19 digits.
-pub(in crate::rewrite) fn eliminate_casts(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(in crate::rewrite) fn eliminate_casts(
+    expr: Expr,
+    schema: &DFSchema,
+    version: SemanticsVersion,
+) -> Transformed<Expr> {
     if let Some(narrowed) = of_comparison(&expr, schema) {
         return Transformed::yes(narrowed);
     }
@@ -28,7 +32,14 @@ pub(in crate::rewrite) fn eliminate_casts(expr: Expr, schema: &DFSchema) -> Tran
         return Transformed::yes(inner.clone());
     }
     if let Expr::Case(case) = inner {
-        return match case_of(case, &to) {
+        let convert = |value: &ScalarValue| {
+            if version >= SemanticsVersion::V4 {
+                converted(&expr, value)
+            } else {
+                value.cast_to(&to).ok()
+            }
+        };
+        return match case_of(case, &convert) {
             Some(case) => Transformed::yes(Expr::Case(case)),
             None => Transformed::no(expr),
         };
@@ -89,10 +100,22 @@ fn arithmetic(expr: &Expr, schema: &DFSchema) -> Option<(Expr, DataType)> {
     (narrowed != *expr && data_type.is_decimal()).then_some((narrowed, data_type))
 }
 
+/// Evaluates a cast or an assignment for a value. An assignment rounds and checks by its own rules.
+fn converted(cast: &Expr, value: &ScalarValue) -> Option<ScalarValue> {
+    let mut cast = cast.clone();
+    let operand = match &mut cast {
+        Expr::Cast(cast) => &mut *cast.expr,
+        Expr::ScalarFunction(call) => call.args.first_mut()?,
+        _ => return None,
+    };
+    *operand = Expr::Literal(value.clone(), None);
+    constant_value(&cast)
+}
+
 /// Casts the results of a CASE, if all of them are literals.
-fn case_of(case: &Case, data_type: &DataType) -> Option<Case> {
+fn case_of(case: &Case, convert: &dyn Fn(&ScalarValue) -> Option<ScalarValue>) -> Option<Case> {
     let cast = |expr: &Expr| match expr {
-        Expr::Literal(value, _) => Some(Expr::Literal(value.cast_to(data_type).ok()?, None)),
+        Expr::Literal(value, _) => Some(Expr::Literal(convert(value)?, None)),
         _ => None,
     };
     let mut case = case.clone();

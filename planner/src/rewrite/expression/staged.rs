@@ -18,30 +18,34 @@ use crate::walk::{has_expression, walk};
 ///
 /// # Errors
 /// A constant in a step that cannot be computed.
-pub(in crate::rewrite) fn compile_staged_expressions(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(in crate::rewrite) fn compile_staged_expressions(
+    plan: LogicalPlan,
+    simplify: Simplify,
+) -> Result<LogicalPlan> {
     if !has_expression(&plan, |expr| StagedExpression::of(expr).is_some())? {
         return Ok(plan);
     }
-    walk(plan, &[], &[&of_expr])
+    walk(plan, &[], &[&|expr, schema| of_expr(expr, schema, simplify)])
 }
 
-fn of_expr(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+fn of_expr(expr: Expr, schema: &DFSchema, simplify: Simplify) -> Result<Transformed<Expr>> {
     let Some((staged, arguments)) = StagedExpression::of(&expr) else {
         return Ok(Transformed::no(expr));
     };
     let types = arguments.iter().map(|argument| argument.get_type(schema));
     let steps = staged.steps(&types.collect::<Result<Vec<_>>>()?)?;
     let result = steps.last().map_or(&DataType::Null, |last| &last.data_type);
-    let exprs = steps.iter().map(simplified).collect::<Result<Vec<_>>>()?;
+    let exprs = steps.iter().map(|step| simplified(step, simplify)).collect::<Result<Vec<_>>>()?;
     staged_call(staged.description(), &exprs, result, arguments.to_vec()).map(Transformed::yes)
 }
 
 /// Simplifies and guards a step, as is done to any expression.
-fn simplified(step: &TypedStep) -> Result<Expr> {
+fn simplified(step: &TypedStep, simplify: Simplify) -> Result<Expr> {
     let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(step.input.clone()) };
     let expr = with_checked_columns(step.expr.clone(), &step.input)?;
     let query = Projection::try_new(vec![expr], Arc::new(LogicalPlan::EmptyRelation(rows)))?;
-    let query = run(vec![Arc::new(Simplify::default())], LogicalPlan::Projection(query))?;
+    let query = compile_staged_expressions(LogicalPlan::Projection(query), simplify)?;
+    let query = run(vec![Arc::new(simplify)], query)?;
     guard_expression(
         query.expressions().swap_remove(0).unalias_nested().data,
         &step.input,

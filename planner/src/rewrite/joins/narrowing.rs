@@ -12,7 +12,7 @@ use rainstorm_core::graph::ChangelogMode;
 use rainstorm_functions::aggregate_name;
 
 use crate::infer::choose;
-use crate::rewrite::simplified;
+use crate::rewrite::{Simplify, simplified};
 use crate::stream::{Results, column_of, derive, is_lookup, unaliased};
 use crate::visit::Rewrite;
 
@@ -23,11 +23,12 @@ use crate::visit::Rewrite;
 pub(in crate::rewrite) fn narrow_joins(
     plan: LogicalPlan,
     results: Results,
+    simplify: Simplify,
 ) -> Result<Transformed<LogicalPlan>> {
     plan.rewrite_up(|node| {
         let (subject, narrowed) = match &node {
             LogicalPlan::Aggregate(aggregate) => ("counts of join keys", count_keys(aggregate)?),
-            other => ("semi joins with aggregates", filter_by_semi_join(other, results)?),
+            other => ("semi joins with aggregates", filter_by_semi_join(other, results, simplify)?),
         };
         let chosen = narrowed.filter(|_| choose(subject, &|| Some("on".to_owned())).is_some());
         Ok(chosen.map_or(Transformed::no(node), Transformed::yes))
@@ -43,7 +44,11 @@ pub(in crate::rewrite) fn narrow_joins(
 ///     t                                   t
 ///     Aggregate: AVG(x) AS a              Aggregate: AVG(x) AS a
 /// ```
-fn filter_by_semi_join(node: &LogicalPlan, results: Results) -> Result<Option<LogicalPlan>> {
+fn filter_by_semi_join(
+    node: &LogicalPlan,
+    results: Results,
+    simplify: Simplify,
+) -> Result<Option<LogicalPlan>> {
     let LogicalPlan::Projection(select) = node else { return Ok(None) };
     let (above, input) = match select.input.as_ref() {
         LogicalPlan::Filter(filter) => (Some(&filter.predicate), below_selection(&filter.input)),
@@ -53,7 +58,7 @@ fn filter_by_semi_join(node: &LogicalPlan, results: Results) -> Result<Option<Lo
     let (left, right) = (join.left.schema(), join.right.schema());
     let is_inner = match (join.join_type, above) {
         (JoinType::Inner, None) => join.filter.is_some(),
-        (JoinType::Left, Some(predicate)) => drops_unmatched(predicate, right),
+        (JoinType::Left, Some(predicate)) => drops_unmatched(predicate, right, simplify),
         _ => false,
     };
     let only_filters =
@@ -88,7 +93,7 @@ fn below_selection(node: &Arc<LogicalPlan>) -> &Arc<LogicalPlan> {
 
 /// Returns whether a predicate is never true for a row whose right columns are all NULL. DataFusion
 /// does not see that through our functions, such as those around a comparison of floats.
-fn drops_unmatched(predicate: &Expr, right: &DFSchema) -> bool {
+fn drops_unmatched(predicate: &Expr, right: &DFSchema, simplify: Simplify) -> bool {
     let is_null = |operand: &Expr| -> Result<bool> {
         let padded = operand.clone().rewrite_up(|part| {
             if part.try_as_col().is_none() {
@@ -96,7 +101,7 @@ fn drops_unmatched(predicate: &Expr, right: &DFSchema) -> bool {
             }
             Ok(Transformed::yes(lit(ScalarValue::try_from(part.get_type(right)?)?)))
         })?;
-        Ok(simplified(padded.data, right)?.as_literal().is_some_and(ScalarValue::is_null))
+        Ok(simplified(padded.data, right, simplify)?.as_literal().is_some_and(ScalarValue::is_null))
     };
     let is_comparison = |op| [Eq, NotEq, Lt, LtEq, Gt, GtEq].contains(op);
     !predicate.is_volatile()

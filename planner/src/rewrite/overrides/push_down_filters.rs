@@ -17,6 +17,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conj
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, binary_expr, lit};
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+use rainstorm_core::semantics::SemanticsVersion;
 
 use crate::infer::{FILTERS_ABOVE_STATE, choose};
 use crate::inspect::Lineage;
@@ -24,16 +25,25 @@ use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::rewrite::{Inlined, can_fail};
 
 /// DataFusion's `PushDownFilter`, restricted to the cases in which it is correct.
-#[derive(Debug, Default)]
-pub(in crate::rewrite) struct PushDownFilters(PushDownFilter);
+#[derive(Debug)]
+pub(in crate::rewrite) struct PushDownFilters {
+    rule: PushDownFilter,
+    version: SemanticsVersion,
+}
+
+impl PushDownFilters {
+    pub(in crate::rewrite) fn new(version: SemanticsVersion) -> Self {
+        Self { rule: PushDownFilter::new(), version }
+    }
+}
 
 impl OptimizerRule for PushDownFilters {
     fn name(&self) -> &str {
-        self.0.name()
+        self.rule.name()
     }
 
     fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
+        self.rule.apply_order()
     }
 
     fn rewrite(
@@ -41,14 +51,14 @@ impl OptimizerRule for PushDownFilters {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
-        let plan = merged(plan);
+        let plan = merged(plan, self.version);
         if is_about_no_column_of_groups(&plan) || stays_above_state(&plan) {
             return Ok(Transformed::no(plan));
         }
         let (plan, costly) = without_costly_conditions(plan);
         let (plan, mut random) = Nondeterministic::taken_off(plan);
         random.above.extend(costly);
-        self.0.rewrite(plan, config)?.map_data(|plan| random.put_back(plan))
+        self.rule.rewrite(plan, config)?.map_data(|plan| random.put_back(plan))
     }
 }
 
@@ -77,7 +87,7 @@ fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
 }
 
 /// Merges adjacent filters. The rule would otherwise merge them and push the result unchecked.
-fn merged(plan: LogicalPlan) -> LogicalPlan {
+fn merged(plan: LogicalPlan, version: SemanticsVersion) -> LogicalPlan {
     let LogicalPlan::Filter(mut filter) = plan else { return plan };
     while let LogicalPlan::Filter(below) = filter.input.as_ref() {
         let known = split_conjunction(&below.predicate);
@@ -88,6 +98,9 @@ fn merged(plan: LogicalPlan) -> LogicalPlan {
         filter.input = Arc::clone(&below.input);
     }
     filter.predicate = literals_last(filter.predicate);
+    if version >= SemanticsVersion::V4 {
+        filter.predicate = with_plain_literals(filter.predicate);
+    }
     LogicalPlan::Filter(filter)
 }
 
@@ -102,6 +115,26 @@ fn literals_last(predicate: Expr) -> Expr {
         (Expr::Literal(..), Some(op), Expr::Column(_)) => binary_expr(*right, op, one_zero(*left)),
         (Expr::Column(_), Some(_), Expr::Literal(..)) => binary_expr(*left, op, one_zero(*right)),
         _ => binary_expr(*left, op, *right),
+    }
+}
+
+/// Prepares the literals that a projection has put into comparisons with columns.
+///
+/// The rule takes NULL for the least value, so it would reduce `x > 5 AND x > NULL` to `x > 5`. It also
+/// treats equal literals with different metadata as a contradiction.
+fn with_plain_literals(predicate: Expr) -> Expr {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = predicate else { return predicate };
+    match (*left, *right) {
+        (left, right) if op == Operator::And => {
+            with_plain_literals(left).and(with_plain_literals(right))
+        }
+        (Expr::Column(_), Expr::Literal(value, _))
+            if value.is_null() && op.returns_null_on_null() =>
+        {
+            lit(ScalarValue::Boolean(None))
+        }
+        (column @ Expr::Column(_), Expr::Literal(value, _)) => binary_expr(column, op, lit(value)),
+        (left, right) => binary_expr(left, op, right),
     }
 }
 

@@ -1,4 +1,5 @@
-//! Expression simplification, without DataFusion's merging of IN lists.
+//! Expression simplification before version 4 of SQL semantics: DataFusion's, without its merging of
+//! IN lists.
 //!
 //! DataFusion merges two IN lists over the same value as if neither the value nor any item could be
 //! NULL. If an expression has several lists, they are hidden from the rule and simplified
@@ -15,7 +16,6 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpressions};
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use sqlparser::tokenizer::Span;
@@ -30,32 +30,11 @@ const HIDDEN: &str = "in_list";
 
 /// DataFusion's `SimplifyExpressions`, with IN lists hidden from it.
 #[derive(Debug, Default)]
-pub(crate) struct Simplify(SimplifyExpressions);
+pub(in crate::rewrite) struct SimplifyAsDataFusion(SimplifyExpressions);
 
-impl OptimizerRule for Simplify {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
-    }
-
-    fn rewrite(
-        &self,
-        plan: LogicalPlan,
-        config: &dyn OptimizerConfig,
-    ) -> Result<Transformed<LogicalPlan>> {
-        let simplified = self.beside_lists(plan, config)?;
-        if simplified.transformed {
-            simplified.data.apply_expressions(draws_once)?;
-        }
-        Ok(simplified)
-    }
-}
-
-impl Simplify {
-    fn beside_lists(
+impl SimplifyAsDataFusion {
+    /// Simplifies the expressions of one node.
+    pub(in crate::rewrite) fn rewrite(
         &self,
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
@@ -88,7 +67,7 @@ impl Simplify {
 
 /// Rejects a call of RANDOM or UUID that simplification duplicated, in a position where it could
 /// not become a column.
-fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
+pub(in crate::rewrite) fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
     let calls = nondeterministic_calls(expr);
     if calls.iter().enumerate().any(|(place, call)| calls[..place].contains(call)) {
         return Err(fail(nondeterministic_twice(Span::empty())));
