@@ -10,6 +10,7 @@ mod disk;
 mod error_context;
 mod join_sides;
 mod memory;
+mod opaque;
 mod order;
 mod over;
 mod queue;
@@ -65,6 +66,29 @@ pub use self::table_counts::TableRows;
 use self::threads::QueryThreads;
 
 type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
+
+/// The physical optimizer rules that run. A rule that DataFusion adds does not run until it is listed.
+///
+/// Filter and projection pushdown are missing: they find columns by name, which is ambiguous across a
+/// join, and the logical plan has had its pushdowns already. So is `aggregate_statistics`, which counts
+/// a constant NULL as one distinct value.
+const PHYSICAL_RULES: &[&str] = &[
+    "OutputRequirements",
+    "join_selection",
+    "LimitedDistinctAggregation",
+    "WindowTopN",
+    "EnsureRequirements",
+    "CombinePartialFinalAggregate",
+    "OptimizeAggregateOrder",
+    "LimitAggregation",
+    "LimitPushPastWindows",
+    "HashJoinBuffering",
+    "LimitPushdown",
+    "TopKRepartition",
+    "PushdownSort",
+    "EnsureCooperative",
+    "SanityCheckPlan",
+];
 
 /// Returns whether a query scans the table of this name.
 #[must_use]
@@ -193,6 +217,7 @@ async fn start(
     let in_order = shows_order(&query.plan, true);
     let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
     let plan = over::prepared(wide_constants::counted(plan)?)?;
+    let plan = opaque::hide_from_analysis(plan)?;
     let plan = with_tables(plan, in_order, &connectors, &counts)?;
     // The tasks of an exchange could outlive their step of a recursive query.
     let is_recursive = plan.exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))?;
@@ -207,13 +232,7 @@ async fn start(
     // DataFusion derives the nullability of a `CASE` twice, with different results.
     // See <https://github.com/apache/datafusion/pull/23844>.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
-    // The pushdown rules find columns by name, which is ambiguous across a join, and the logical
-    // plan has had its pushdowns already. The statistics rule counts a constant NULL as one
-    // distinct value.
-    let is_right = |rule: &PhysicalRule| {
-        !rule.name().starts_with("FilterPushdown")
-            && !["ProjectionPushdown", "aggregate_statistics"].contains(&rule.name())
-    };
+    let is_right = |rule: &PhysicalRule| PHYSICAL_RULES.contains(&rule.name());
     let mut rules: Vec<_> = PhysicalOptimizer::new().rules.into_iter().filter(is_right).collect();
     rules.insert(0, Arc::new(counting_join::CountMatches));
     let state = SessionStateBuilder::new_with_default_features()

@@ -1,0 +1,61 @@
+//! Hides the expressions from which DataFusion would wrongly conclude that it can omit a sort.
+
+use arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::error::Result;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
+
+/// Rewrites such expressions to equal ones that DataFusion does not analyze.
+pub(super) fn hide_from_analysis(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let changed = plan.transform_up_with_subqueries(|mut node| {
+        if let LogicalPlan::Filter(filter) = &mut node {
+            filter.predicate = hide_comparisons(std::mem::take(&mut filter.predicate));
+        }
+        let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
+        let hidden = node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            let hidden = expr.transform_up(|part| Ok(hide_time_of_day(part, &schema)))?;
+            Ok(hidden.update_data(|expr| name.restore(expr)))
+        })?;
+        Ok(Transformed::yes(hidden.data))
+    })?;
+    Ok(changed.data)
+}
+
+/// Passes a cast from TIMESTAMP to TIME through an integer. DataFusion assumes that every cast between
+/// temporal types keeps the order.
+fn hide_time_of_day(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let Expr::Cast(written) = &expr else { return Transformed::no(expr) };
+    let time = written.field.data_type().clone();
+    let integer = match time {
+        DataType::Time32(_) => DataType::Int32,
+        DataType::Time64(_) => DataType::Int64,
+        _ => return Transformed::no(expr),
+    };
+    if !matches!(written.expr.get_type(schema), Ok(DataType::Timestamp(..))) {
+        return Transformed::no(expr);
+    }
+    Transformed::yes(cast(cast(expr, integer), time))
+}
+
+/// Wraps the comparisons of computed values in IS TRUE. DataFusion inverts a cast or an operator as if
+/// nothing were rounded, so from `CAST(time AS DATE) = DATE '2024-01-31'` it concludes that `time` is
+/// constant.
+fn hide_comparisons(predicate: Expr) -> Expr {
+    let is_computed =
+        |value: &Expr| matches!(value, Expr::Cast(_) | Expr::BinaryExpr(_) | Expr::Negative(_));
+    match predicate {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
+            hide_comparisons(*left).and(hide_comparisons(*right))
+        }
+        Expr::BinaryExpr(BinaryExpr { ref left, op, ref right })
+            if op != Operator::Or && (is_computed(left) || is_computed(right)) =>
+        {
+            predicate.is_true()
+        }
+        other => other,
+    }
+}
