@@ -26,6 +26,7 @@ use rainstorm_core::memory::{MemoryBudget, generated};
 use tokio_util::sync::CancellationToken;
 
 use super::cancel::{checked_join, checked_rows};
+use super::opaque::show_comparisons;
 use super::spilling_join::spilling;
 use super::wide_rows::Reader;
 
@@ -68,7 +69,7 @@ fn wrapped(
             });
             Arc::new(ProjectionExec::try_new(exprs, Arc::clone(projection.input()))?)
         } else if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-            let predicate = expression(filter.predicate(), memory);
+            let predicate = expression(&show_comparisons(filter.predicate()), memory);
             Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?)
         } else if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
             let calls: Vec<_> = aggregate.aggr_expr().iter().map(|it| call(it, memory)).collect();

@@ -1,12 +1,16 @@
 //! Hides the expressions from which DataFusion would wrongly conclude that it can omit a sort.
 
+use std::sync::Arc;
+
 use arrow::datatypes::DataType;
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
+use datafusion::physical_expr::PhysicalExprRef;
+use datafusion::physical_expr::expressions::{BinaryExpr as PhysicalBinary, Literal};
 
 /// Rewrites such expressions to equal ones that DataFusion does not analyze.
 pub(super) fn hide_from_analysis(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -57,5 +61,25 @@ fn hide_comparisons(predicate: Expr) -> Expr {
             predicate.is_true()
         }
         other => other,
+    }
+}
+
+/// Removes IS TRUE from the conjuncts of a planned filter, so that errors show them as they were written.
+pub(super) fn show_comparisons(predicate: &PhysicalExprRef) -> PhysicalExprRef {
+    let Some(binary) = predicate.downcast_ref::<PhysicalBinary>() else {
+        return Arc::clone(predicate);
+    };
+    let (left, right) = (binary.left(), binary.right());
+    let is_true = |literal: &Literal| *literal.value() == ScalarValue::Boolean(Some(true));
+    match binary.op() {
+        Operator::And => Arc::new(PhysicalBinary::new(
+            show_comparisons(left),
+            Operator::And,
+            show_comparisons(right),
+        )),
+        Operator::IsNotDistinctFrom if right.downcast_ref::<Literal>().is_some_and(is_true) => {
+            Arc::clone(left)
+        }
+        _ => Arc::clone(predicate),
     }
 }
