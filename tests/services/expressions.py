@@ -66,7 +66,8 @@ class Grammar:
                 value = Expression(write_value(values[below(len(values))]), "value")
                 return Expression(value.sql, f"${kind}", (value,))
             parts = HOLE.split(templates[below(len(templates))])
-            sql, form, operands = parts[0], parts[0], []
+            sql = form = parts[0]
+            operands: list[Expression] = []
             for hole, text in zip(parts[1::2], parts[2::2], strict=True):
                 part = expand(hole, below(depth) if values else depth)
                 sql += part.sql + text
