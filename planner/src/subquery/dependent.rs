@@ -233,6 +233,7 @@ impl Enclosing<'_> {
             keys: &keys,
             right_keys: &names("right outer value"),
             is_present: &name("is present".to_owned()),
+            version: self.version,
             functions: self.functions,
         };
         let renamed = pairs().map(|(column, key)| (column, Column::new_unqualified(key))).collect();

@@ -13,6 +13,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Aggregate, Expr, Join, LogicalPlan, LogicalPlanBuilder, Values, Window, ident, lit,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 
 use super::correlation::{Rebuilder, is_rebuilt, is_same, refusal};
@@ -28,6 +29,7 @@ pub(super) struct Keyed<'a> {
     pub(super) right_keys: &'a [String],
     /// The name of a column that is NULL in the padding of an outer join.
     pub(super) is_present: &'a str,
+    pub(super) version: SemanticsVersion,
     pub(super) functions: &'a Registry,
 }
 
@@ -44,6 +46,14 @@ impl Keyed<'_> {
             plan = plan.inputs()[0];
         }
         let rows = match plan {
+            // A stream would read this row from a source of its own, and join it in a single task.
+            LogicalPlan::EmptyRelation(row)
+                if self.version >= SemanticsVersion::V4
+                    && row.produce_one_row
+                    && row.schema.fields().is_empty() =>
+            {
+                LogicalPlanBuilder::from(self.domain.clone())
+            }
             _ if !is_dependent(plan) => {
                 LogicalPlanBuilder::from(plan.clone()).cross_join(self.domain.clone())?
             }
