@@ -1,6 +1,7 @@
 //! A chaos test: injects random faults into a cluster and checks its tables at the end.
 //!
-//! `RAINSTORM_CHAOS_FAULTS` sets the number of faults, and `RAINSTORM_CHAOS_SEED` the seed.
+//! Each kind of fault occurs once, unless `RAINSTORM_CHAOS_FAULTS` sets the number of faults.
+//! `RAINSTORM_CHAOS_SEED` repeats their order.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +9,13 @@ use libtest_mimic::{Failed, Trial};
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, pause, retry, signal};
 use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
 use rand::{RngExt, SeedableRng};
 use tokio::process::Child;
 
 use super::oracle;
 use super::program::{program, serving, trial};
 
-const FAULTS: u64 = 12;
 /// Events that come between two faults, about.
 const EVENTS_PER_FAULT: u64 = 2000;
 const EVENTS_PER_SECOND: u64 = 3000;
@@ -48,6 +49,41 @@ CREATE TABLE sellers (seller BIGINT, auctions BIGINT) WITH (
   'connector' = 'filesystem', 'path' = 'sdfs:///sellers', 'format' = 'csv');
 INSERT OVERWRITE sellers SELECT seller, COUNT(*) FROM auction GROUP BY seller;";
 
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    KillWorker,
+    FreezeWorker,
+    StopWorker,
+    AddWorker,
+    DrainWorker,
+    CutConnections,
+    Rescale,
+    KillOtherMaster,
+    KillFirstMaster,
+}
+
+const FAULTS: [Fault; 9] = [
+    Fault::KillWorker,
+    Fault::FreezeWorker,
+    Fault::StopWorker,
+    Fault::AddWorker,
+    Fault::DrainWorker,
+    Fault::CutConnections,
+    Fault::Rescale,
+    Fault::KillOtherMaster,
+    Fault::KillFirstMaster,
+];
+
+/// Returns `count` faults. No kind repeats before all others have occurred.
+fn schedule(count: usize, random: &mut StdRng) -> Vec<Fault> {
+    let rounds = std::iter::repeat_with(|| {
+        let mut round = FAULTS;
+        round.shuffle(random);
+        round
+    });
+    rounds.flatten().take(count).collect()
+}
+
 pub(crate) fn trials() -> Vec<Trial> {
     vec![trial("chaos::tables_are_right_whatever_breaks", tables_are_right_whatever_breaks)]
 }
@@ -57,7 +93,7 @@ fn from_environment(name: &str, default: u64) -> u64 {
 }
 
 async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
-    let faults = from_environment("RAINSTORM_CHAOS_FAULTS", FAULTS);
+    let faults = from_environment("RAINSTORM_CHAOS_FAULTS", FAULTS.len() as u64);
     let now_ms = SystemClock.now_ms().unsigned_abs();
     let seed = from_environment("RAINSTORM_CHAOS_SEED", now_ms % 1_000_000);
     // Before, for a run that hangs.
@@ -80,10 +116,10 @@ async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     let mut chaos = Chaos::start(has_key, masters).await;
     chaos.cluster.write("jobs.sql", &script(events));
     chaos.cluster.run(["submit", "jobs.sql", "--parallelism", "3"]).await.success()?;
-    let mut kinds = BTreeMap::<&str, u64>::new();
-    for _ in 0..faults {
+    let kinds = schedule(faults as usize, random);
+    for fault in &kinds {
         pause(random.random_range(200..900)).await;
-        *kinds.entry(chaos.break_something(random).await?).or_default() += 1;
+        chaos.inject(*fault, random).await?;
     }
     let job = chaos.end_of_job().await?;
     if !job.contains("\"state\":\"finished\"") {
@@ -202,68 +238,59 @@ impl Chaos {
         self.workers.push(serving(&self.cluster, &arguments).await);
     }
 
-    /// Breaks something, and returns what.
-    async fn break_something(&mut self, random: &mut StdRng) -> Result<&'static str, Failed> {
+    async fn inject(&mut self, fault: Fault, random: &mut StdRng) -> Result<(), Failed> {
         let index = random.random_range(0..self.workers.len());
-        Ok(match random.random_range(0..13) {
-            0..=3 => {
+        match fault {
+            Fault::KillWorker => {
                 self.workers.swap_remove(index).0.kill().await?;
                 self.join().await;
-                "killed workers"
             }
-            4..=5 => {
+            Fault::FreezeWorker => {
                 let stopped = &self.workers[index].0;
                 signal(stopped, "-STOP").await;
                 // Some are given up meanwhile, and wake as zombies.
                 pause(random.random_range(50..6000)).await;
                 signal(stopped, "-CONT").await;
-                "stopped workers"
             }
-            6 => {
+            Fault::StopWorker => {
                 let (mut leaves, _) = self.workers.swap_remove(index);
                 signal(&leaves, "-TERM").await;
                 self.join().await;
                 leaves.wait().await?;
-                "workers that left"
             }
-            7 if self.workers.len() < WORKERS_MAX => {
+            Fault::AddWorker if self.workers.len() < WORKERS_MAX => {
                 self.join().await;
-                "workers that joined"
             }
-            7 | 8 => {
+            Fault::AddWorker | Fault::CutConnections => {
                 self.proxy.reset();
-                "cut connections"
             }
-            9 => {
+            Fault::DrainWorker => {
                 let (mut drained, address) = self.workers.swap_remove(index);
                 let name = address.replace(':', "-");
                 // It says so where tasks have nowhere to go.
                 self.cluster.run(["drain", &name]).await;
                 drained.kill().await?;
                 self.join().await;
-                "drained workers"
             }
-            10 | 11 => {
+            Fault::Rescale => {
                 let tasks = random.random_range(1..=4);
                 let alter = format!("ALTER JOB jobs SET PARALLELISM = {tasks}");
                 // The job may be about to start again for another reason.
                 self.cluster.run(["sql", "-c", &alter]).await;
-                "other numbers of tasks"
             }
-            _ if self.has_other_masters && random.random_bool(0.6) => {
+            Fault::KillOtherMaster if self.has_other_masters => {
                 let name = OTHER_MASTERS[random.random_range(0..OTHER_MASTERS.len())];
                 self.cluster.kill(name).await;
                 pause(random.random_range(0..2500)).await;
                 self.cluster.start(name).await;
-                "killed other masters"
             }
-            _ => {
+            Fault::KillOtherMaster | Fault::KillFirstMaster => {
                 self.cluster.kill("a").await;
                 pause(random.random_range(0..500)).await;
                 self.cluster.start_behind("a", &self.proxy).await;
-                "killed masters"
             }
-        })
+        }
+        Ok(())
     }
 
     /// Waits until all nodes are members. A master that has just restarted does not know the workers
