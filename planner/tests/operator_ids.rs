@@ -157,6 +157,12 @@ fn jobs_and_views_that_began_under_0_2_0_keep_their_ids() {
     check_on_large_stack(SemanticsVersion::V2, &["6becdf2b"]);
 }
 
+/// Version 3 changes none of the ids that release 0.2.0 recorded.
+#[test]
+fn jobs_and_views_that_began_under_0_3_0_keep_their_ids() {
+    check_on_large_stack(SemanticsVersion::V3, &["6becdf2b"]);
+}
+
 /// The single-node release hashed an operator's line of EXPLAIN. The expressions here are as it printed them.
 #[test]
 fn queries_that_the_single_node_release_planned_differently_have_its_ids() {

@@ -142,6 +142,10 @@ macro_rules! items {
 }
 
 items! {
+    jobs_of_0_3_0_keep_results_that_were_corrected: "b949c5cb/casts",
+    views_of_0_3_0_keep_results_that_were_corrected: "b949c5cb/corrected_views",
+    aggregates_of_0_3_0_resume: "b949c5cb/aggregates",
+    top_n_and_over_of_0_3_0_resume: "b949c5cb/ranks",
     jobs_of_0_3_0_keep_the_choices_of_the_planner: "0.3.0-joins/choices",
     views_in_version_4_of_the_catalog_are_kept: "0.3.0-catalog/views",
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",

@@ -24,6 +24,12 @@ mod rust_paths_of_0_2_0 {
     include!("../../../tests/compat/6becdf2b/interface/rust_paths.rs");
 }
 
+/// The public Rust paths of 0.3.0 still compile.
+#[allow(unused_imports, deprecated, reason = "the imports are the test")]
+mod rust_paths_of_0_3_0 {
+    include!("../../../tests/compat/b949c5cb/interface/rust_paths.rs");
+}
+
 use std::path::{Path, PathBuf};
 
 /// Returns a path in `tests/compat`.

@@ -258,15 +258,15 @@ class Corrections(Streams):
         return Scenario.is_enough(self, job, state)
 
 
-class CorrectionsIn3(Streams):
-    """Jobs whose results version 3 of SQL semantics corrects. One is cancelled."""
+class LaterCorrections(Streams):
+    """Jobs whose results a later version of SQL semantics corrects. The first is cancelled."""
 
     def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
         if part == inputs.LAST_PART - 1 and will_stop:
-            cancel(cluster, semantics.DATES)
+            cancel(cluster, self.jobs[0])
 
     def restores(self) -> list[Command]:
-        return [submit(semantics.DATES, "--restore")]
+        return [submit(self.jobs[0], "--restore")]
 
     def is_enough(self, job: Job, state: str) -> bool:
         return Scenario.is_enough(self, job, state)
@@ -580,6 +580,30 @@ class PostgresDialect(Scenario):
 
     def final_checks(self) -> dict[str, Command]:
         return {name: query(f"SELECT * FROM {name}") for name in ("notes", "halves", "tags")}
+
+
+class CorrectedViews(Scenario):
+    """Running views whose results version 4 of SQL semantics corrects."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        views = semantics.VIEWS_CORRECTED_IN_4.items()
+        created = [f"CREATE MATERIALIZED VIEW {name} AS {select}" for name, select in views]
+        statements = [semantics.VIEW_TABLES, *created, semantics.EARLIER_READERS, "FLUSH"]
+        cluster.sql(PostgresDialect.dialect + ";".join(statements))
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks()
+
+    def commands(self) -> list[Command]:
+        return [["sql", "-c", f"{PostgresDialect.dialect}{semantics.LATER_READERS}; FLUSH"]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the views, whose jobs never finish."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in semantics.VIEWS_CORRECTED_IN_4}
 
 
 class Pipeline(Scenario):
@@ -903,7 +927,9 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Tokens("tokens"),
         Restores("restores"),
         Corrections("corrections"),
-        CorrectionsIn3("patterns_and_subqueries", semantics.CORRECTED_IN_3),
+        LaterCorrections("patterns_and_subqueries", semantics.CORRECTED_IN_3),
+        LaterCorrections("casts", semantics.CORRECTED_IN_4),
+        CorrectedViews("corrected_views"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),

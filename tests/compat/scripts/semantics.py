@@ -122,6 +122,60 @@ CORRELATED = Job(
 # The jobs whose results version 3 corrects.
 CORRECTED_IN_3 = [DATES, WEEKDAYS, CORRELATED]
 
+ROUNDED = "CAST(CAST(ratio / 100 AS DECIMAL(12, 4)) AS DECIMAL(8, 2))"
+ROUNDING_CASTS = Job(
+    "rounding_casts",
+    "GroupAggregate",
+    [
+        changelog(
+            "rounding_casts",
+            "is_open BOOLEAN, n BIGINT",
+            f"SELECT {ROUNDED} > 0, COUNT(*) FROM changes GROUP BY 1",
+        )
+    ],
+)
+ASSIGNED_FLOATS = Job(
+    "assigned_floats",
+    "GroupAggregate",
+    [
+        changelog(
+            "assigned_floats",
+            "k STRING, price DECIMAL(10,2)",
+            "SELECT k, COUNT(*) + CAST('0.005' AS DOUBLE) FROM changes GROUP BY k",
+        )
+    ],
+)
+# The jobs whose results version 4 corrects.
+CORRECTED_IN_4 = [ROUNDING_CASTS, ASSIGNED_FLOATS]
+
+# The materialized views whose results version 4 corrects, in the dialect postgres.
+VIEW_TABLES = """
+CREATE TABLE readers (id int PRIMARY KEY, base numeric(4, 0), due numeric(12, 4), doc jsonb,
+  arrives date, leaves date, span text, bits int);
+CREATE TABLE loans (id int PRIMARY KEY, reader int)"""
+VIEWS_CORRECTED_IN_4 = {
+    "casts": "SELECT due::numeric(8, 2) > 0 AS is_open, count(*) FROM readers GROUP BY 1",
+    "whole_rows": "SELECT r.id, count(l.*) FROM readers r LEFT JOIN loans l ON l.reader = r.id "
+    "GROUP BY 1",
+    "periods": "SELECT (arrives, leaves) OVERLAPS (date '2031-06-05', date '2031-06-09') AS clash, "
+    "count(*) FROM readers GROUP BY 1",
+    "powers": "SELECT power(base, 35) AS power, sqrt(base) AS root, count(*) FROM readers "
+    "GROUP BY 1, 2",
+    "spans": "SELECT span::interval::text AS span, bits # 5 AS bits, count(*) FROM readers "
+    "GROUP BY 1, 2",
+    "first_docs": "SELECT id, doc FROM readers ORDER BY doc LIMIT 2",
+}
+EARLIER_READERS = """
+INSERT INTO readers VALUES (1, 3, 0.0031, '10', '2031-06-09', '2031-06-12', '1-2 3:4', NULL),
+  (2, 2, 12.3468, '9', '2031-06-01', '2031-06-05', '1 day', 3),
+  (3, 3, 0.002, '"a"', '2031-06-08', '2031-06-10', '1-2 3:4', NULL);
+INSERT INTO loans VALUES (70, 1), (71, 1)"""
+LATER_READERS = """
+DELETE FROM readers WHERE id = 1;
+INSERT INTO readers VALUES (4, 3, 0.004, '[]', '2031-06-09', '2031-06-10', '1-2 3:4', NULL),
+  (5, 2, 0.001, '100', '2031-06-04', '2031-06-05', '2 days', 1);
+INSERT INTO loans VALUES (72, 2)"""
+
 FLINK = Job(
     "flink",
     "GroupAggregate",
