@@ -4,7 +4,7 @@ import os
 import random
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,9 +14,11 @@ from typing import Any
 import psycopg
 from host import TIMEOUT_SECONDS, free_ports
 from program import Rainstorm
+from schedule import schedule
 
 Connection = Any
 Rows = list[tuple[Any, ...]]
+NamedFault = tuple[str, Callable[[], object]]
 # A statement must never read views that disagree. The wait is long enough for a loaded machine.
 EXACT = "SET 'read.on-timeout' = 'error'; SET 'read.wait-timeout' = '1 min'"
 # The classes of SQLSTATE that the loss of a node can cause.
@@ -135,24 +137,31 @@ class Faults:
         time.sleep(self.random.uniform(1, 5))
         self.rainstorm.nodes[name].send_signal(signal.SIGCONT)
 
-    def inject(self, count: int, pause: Callable[[], object]) -> None:
-        """Calls `pause` before each fault. The first four faults are of the main four kinds."""
-        masters, workers, choose = (
-            list(self.database.ports),
-            self.database.workers,
-            self.random.choice,
-        )
-        kinds: list[tuple[str, Callable[[], None]]] = [
+    def kinds(self) -> list[NamedFault]:
+        workers, choose = self.database.workers, self.random.choice
+        return [
             ("kill the leader", lambda: self.restart(self.leader())),
             ("kill a worker", lambda: self.restart(choose(workers))),
             ("freeze the leader", lambda: self.freeze(self.leader())),
             ("freeze a worker", lambda: self.freeze(choose(workers))),
+        ]
+
+    def variants(self) -> list[NamedFault]:
+        """Returns the faults that kill other nodes, or several at once."""
+        masters, workers = list(self.database.ports), self.database.workers
+        choose = self.random.choice
+        return [
             ("kill a master", lambda: self.restart(choose(masters))),
             ("kill the leader and a worker", lambda: self.restart(self.leader(), choose(workers))),
             ("kill all nodes", lambda: self.restart(*masters, *workers)),
         ]
-        later = self.random.choices(kinds, [5, 5, 3, 2, 2, 2, 1], k=count)
-        for number, (name, fault) in enumerate([*kinds[:4], *later][:count]):
+
+    def inject(
+        self, count: int | None, pause: Callable[[], object], more: Sequence[NamedFault] = ()
+    ) -> None:
+        """Injects each kind and each of `more` once, or `count` faults, each after a `pause`."""
+        faults = schedule(self.random, [*self.kinds(), *more], count, self.variants())
+        for number, (name, fault) in enumerate(faults):
             pause()
             print(time.strftime("%T"), number, name, flush=True)
             fault()

@@ -4,7 +4,6 @@ FAULTS sets the number of faults, and SEED repeats their sequence.
 """
 
 import json
-import os
 import random
 import signal
 import time
@@ -13,9 +12,9 @@ from typing import Any
 
 import pytest
 from host import wait_until
+from schedule import SEED, fault_count, schedule
 
-FAULTS = int(os.environ.get("FAULTS", "100"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("FAULTS")
 PARTITIONS = 3
 ORDERS_PER_ROUND = 150
 CUSTOMERS = 7
@@ -170,26 +169,24 @@ class Shop:
         worker.send_signal(signal.SIGCONT)
 
     def faults(self):
-        """Yields faults in random order. Each twenty contain every kind."""
-        kinds = [self.kill_worker] * 7 + [self.kill_leader] * 4 + [self.rescale] * 4
-        kinds += [self.kill_master, self.kill_master, self.kill_broker]
-        kinds += [self.long_outage, self.freeze_worker]
-        while True:
-            yield from self.random.sample(kinds, len(kinds))
+        kinds = [self.kill_worker, self.kill_leader, self.kill_master, self.rescale]
+        kinds += [self.kill_broker, self.long_outage, self.freeze_worker]
+        # Longer runs have more of the faults that take little time.
+        quick = [self.kill_worker] * 6 + [self.kill_leader, self.rescale] * 3 + [self.kill_master]
+        return schedule(self.random, kinds, FAULTS, quick)
 
 
 def assert_each_once(found, expected):
     found, expected = Counter(found), Counter(expected)
     extra, lost = list(found - expected)[:10], list(expected - found)[:10]
-    assert (extra, lost) == ([], []), f"SEED={SEED}"
+    assert (extra, lost) == ([], [])
 
 
 @pytest.mark.long
 def test_each_row_arrives_once_through_random_faults(own_broker, rainstorm):
-    print(f"SEED={SEED}")
     shop = Shop(own_broker, rainstorm)
     rainstorm.wait_for_state("shop", "running")
-    for number, fault in zip(range(FAULTS), shop.faults(), strict=False):
+    for number, fault in enumerate(shop.faults()):
         # Two thirds of the faults hit a job that has caught up, and the rest one that recovers.
         if shop.random.random() < 2 / 3:
             shop.output("paid", shop.orders)

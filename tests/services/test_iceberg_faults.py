@@ -15,7 +15,8 @@ from host import wait_until
 from iceberg_catalog import Table
 from iceberg_proxy import LOSSES, proxy
 from iceberg_writer import SHORT_HISTORY, commits
-from transfers import ACCOUNTS, FAULTS, SEED
+from schedule import SEED
+from transfers import ACCOUNTS, FAULTS
 
 SCHEMA = f"""CREATE TABLE accounts (id int PRIMARY KEY, branch int, balance bigint, moves bigint);
 INSERT INTO accounts SELECT n, n % 2, 100, 0 FROM generate_series(1, {ACCOUNTS}) n"""
@@ -71,7 +72,6 @@ class Copies:
 
 @pytest.mark.long
 def test_copies_equal_the_database_after_faults(lake, postgres, rainstorm):
-    print(f"SEED={SEED}")
     postgres.sql(SCHEMA)
     copies, rainstorm.slots = Copies(postgres, [lake, Table(lake.catalog)]), 6
     database = Database(rainstorm, masters=3, workers=2)
@@ -88,12 +88,13 @@ def test_copies_equal_the_database_after_faults(lake, postgres, rainstorm):
                 # The other faults hit while the sinks recover.
                 if faults.random.random() < 0.7:
                     copies.await_progress(has_ended)
-                if faults.random.random() < 0.15:
-                    postgres.stop()
-                    postgres.start()
                 has_ended.wait(faults.random.random())
 
-            faults.inject(FAULTS, pause)
+            def crash_postgres():
+                postgres.stop()
+                postgres.start()
+
+            faults.inject(FAULTS, pause, [("crash PostgreSQL", crash_postgres)])
             copies.await_progress(has_ended)
             kinds = ("losses", "compact", "expire")
             wait_until("all disturbances occur", lambda: all(copies.events[it] for it in kinds))

@@ -386,7 +386,6 @@ def test_ten_views_agree_under_faults_and_schema_changes(rainstorm, mysql):
         ("crash MySQL", lambda: (mysql.crash(), mysql.start())),
         ("cut the connections", mysql.cut_connections),
         ("restart MySQL", lambda: (mysql.stop(), mysql.start())),
-        ("cut the connections", mysql.cut_connections),
     ]
     errors = (pymysql.OperationalError, pymysql.InterfaceError)
     upstream = Upstream(sql, mysql.source(), errors, faults, unprovable="int NOT NULL DEFAULT 3")

@@ -1,11 +1,9 @@
 """A job and a view on six hosts, while links are cut and packets are lost.
 
-NETWORK_FAULTS sets the number of faults, and SEED repeats their sequence. The first four are one of
-each kind.
+NETWORK_FAULTS sets the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
-import os
 import random
 import time
 from collections import Counter
@@ -17,9 +15,9 @@ from database import Session, running
 from deployment import MASTERS, WORKERS, Deployment
 from host import wait_until
 from network import CLIENTS, Network
+from schedule import SEED, fault_count, schedule
 
-FAULTS = int(os.environ.get("NETWORK_FAULTS", "4"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("NETWORK_FAULTS")
 NODES = MASTERS + WORKERS
 ROWS_PER_WRITE = 20
 GROUPS = 12
@@ -139,9 +137,12 @@ def spread_job(database):
     raise AssertionError(f"the job stays on {workers}")
 
 
-def choose_fault(number, leader, workers):
-    """Returns a description, links, and the percentage of their packets to drop."""
-    choices, links = random.Random(SEED + number), list(itertools.permutations(NODES, 2))
+def faults():
+    """Returns functions of the leader and of the job's workers.
+
+    Each returns a description, links, and the percentage of their packets to drop.
+    """
+    choices, links = random.Random(SEED), list(itertools.permutations(NODES, 2))
 
     def cut(sender, receiver):
         return f"cut the link from {sender} to {receiver}", [(sender, receiver)], 100
@@ -152,17 +153,19 @@ def choose_fault(number, leader, workers):
     def isolate(node):
         return f"isolate {node}", [link for link in links if node in link], 100
 
-    faults = [
-        cut_both(*choices.sample(workers, 2)),
-        cut(leader, choices.choice(workers)),
-        isolate(leader),
-        (f"drop {LOSS_PERCENT} % of all packets", links, LOSS_PERCENT),
-        cut(*choices.sample(workers, 2)),
-        cut(*choices.choice(links)),
-        cut_both(*choices.choice(links)),
-        isolate(choices.choice(NODES)),
+    kinds = [
+        lambda _, workers: cut_both(*choices.sample(workers, 2)),
+        lambda leader, workers: cut(leader, choices.choice(workers)),
+        lambda leader, _: isolate(leader),
+        lambda *_: (f"drop {LOSS_PERCENT} % of all packets", links, LOSS_PERCENT),
     ]
-    return faults[number] if number < len(faults) else choices.choice(faults)
+    variants = [
+        lambda _, workers: cut(*choices.sample(workers, 2)),
+        lambda *_: cut(*choices.choice(links)),
+        lambda *_: cut_both(*choices.choice(links)),
+        lambda *_: isolate(choices.choice(NODES)),
+    ]
+    return schedule(choices, kinds, FAULTS, variants)
 
 
 def is_whole(rainstorm):
@@ -181,7 +184,6 @@ def network():
 
 @pytest.mark.long
 def test_a_job_and_a_view_stay_exact_while_links_fail(network, rainstorm):
-    print(f"SEED={SEED}")
     database = Deployment(rainstorm, network)
     hosts = {row["name"]: row["address"].split(":")[0] for row in rainstorm.rows("members")}
     assert hosts.items() <= network.addresses.items(), "a node advertises another address"
@@ -191,9 +193,9 @@ def test_a_job_and_a_view_stay_exact_while_links_fail(network, rainstorm):
     clients = Clients(database)
     with running(*(partial(clients.use, master) for master in MASTERS)) as has_ended:
         clients.await_progress(has_ended)
-        for number in range(FAULTS):
+        for number, fault in enumerate(faults()):
             workers = spread_job(database)
-            description, links, percent = choose_fault(number, rainstorm.leader(), workers)
+            description, links, percent = fault(rainstorm.leader(), workers)
             print(time.strftime("%T"), number, description, flush=True)
             # The cluster must work around the fault, before anything is repaired.
             with network.dropping(links, percent):

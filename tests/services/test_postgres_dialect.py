@@ -17,6 +17,7 @@ import pyarrow
 import pytest
 from database import Database, Faults, is_fault, running
 from host import TIMEOUT_SECONDS, wait_until
+from schedule import SEED
 
 ORDERS = """CREATE TABLE orders (
   id bigint PRIMARY KEY, token uuid, price numeric(10, 2), tags text[], doc jsonb, at timestamptz
@@ -145,7 +146,7 @@ def test_transactions_are_atomic_while_nodes_fail(rainstorm):
         wait_until("more commits", lambda: len(committed) >= goal)
 
     with running(move, move, move):
-        Faults(database, seed=1).inject(3, progress)
+        Faults(database, SEED).inject(None, progress)
         progress()
     with psycopg.connect(database.address()) as connection:
         moves = connection.execute("SELECT * FROM moves").fetchall()

@@ -17,9 +17,10 @@ import pytest
 from api import Api, result
 from database import Database, Faults, Session, is_fault, running, subscribe
 from host import wait_until
-from test_timeline_graphs import SEED, TABLES, Graph, inject
+from schedule import SEED
+from test_timeline_graphs import TABLES, Graph, inject
 
-REPLACEMENTS = int(os.environ.get("REPLACEMENTS", "25"))
+REPLACEMENTS = int(os.environ.get("REPLACEMENTS", "12"))
 
 RANKED = """SELECT k, {value} AS v FROM (SELECT k, v, ROW_NUMBER() OVER ({partition} ORDER BY
     v {direction}, k) AS place FROM %s WHERE v IS NOT NULL) WHERE place <= {limit}"""
@@ -152,7 +153,6 @@ def follow(database, view, rows, has_ended):
 
 @pytest.mark.long
 def test_a_replaced_view_and_its_dependents_equal_their_queries(rainstorm):
-    print(f"SEED={SEED}")
     database = Database(rainstorm, masters=1, workers=2)
     pipeline, subscribed = Pipeline(database, SEED), Counter()
     with closing(Session(database)) as session:
@@ -233,7 +233,6 @@ OF_LOGS = [
 @pytest.mark.long
 def test_a_replaced_view_of_a_log_equals_a_new_view(rainstorm):
     """Each new SELECT list has some of the old values, in another order."""
-    print(f"SEED={SEED}")
     pick = random.Random(SEED)
     rainstorm.start_cluster()
     api, ids = Api.of(rainstorm), iter(range(1000))

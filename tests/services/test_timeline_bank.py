@@ -4,7 +4,6 @@ TIMELINE_FAULTS sets the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
-import os
 import random
 import time
 from collections import Counter
@@ -15,9 +14,9 @@ import psycopg
 import pytest
 from database import Database, Faults, Session, is_fault, running, subscribe
 from host import wait_until
+from schedule import SEED, fault_count
 
-FAULTS = int(os.environ.get("TIMELINE_FAULTS", "3"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("TIMELINE_FAULTS")
 ACCOUNTS = 20
 TOTAL = 1000 * ACCOUNTS
 
@@ -135,7 +134,6 @@ class Bank:
 
 @pytest.mark.long
 def test_the_total_never_changes_and_no_acknowledged_move_is_lost(rainstorm):
-    print(f"SEED={SEED}")
     database = Database(rainstorm, masters=3, workers=3)
     with database.connect() as connection:
         connection.execute(SCHEMA)
@@ -149,7 +147,8 @@ def test_the_total_never_changes_and_no_acknowledged_move_is_lost(rainstorm):
                 bank.await_progress(has_ended)
             time.sleep(faults.random.random())
 
-        faults.inject(FAULTS, pause)
+        # The other tests inject the variants only in longer runs.
+        faults.inject(FAULTS, pause, faults.variants())
         bank.await_progress(has_ended)
 
     print(len(bank.acknowledged), "moves,", len(bank.in_doubt), "in doubt;", dict(bank.checked))

@@ -13,10 +13,10 @@ from functools import partial
 
 import pytest
 from database import Database, Faults, Session, running
+from schedule import SEED, fault_count
 
 GRAPHS = int(os.environ.get("TIMELINE_GRAPHS", "1"))
-FAULTS = int(os.environ.get("TIMELINE_FAULTS", "2"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("TIMELINE_FAULTS")
 VIEWS = 6
 WRITES_AFTERWARDS = 15
 
@@ -140,7 +140,7 @@ def counted(tables):
 
 
 def inject(faults, has_ended):
-    faults.inject(FAULTS, lambda: has_ended.wait(faults.random.uniform(0.5, 3)))
+    faults.inject(FAULTS, lambda: has_ended.wait(faults.random.uniform(0.5, 2)))
 
 
 @pytest.mark.long

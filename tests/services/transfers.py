@@ -5,7 +5,6 @@ sets the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
-import os
 import random
 import time
 from collections import Counter
@@ -13,14 +12,13 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from threading import Event
-from typing import Any
 
-from database import Database, Faults, Rows, Session, running
+from database import Database, Faults, NamedFault, Rows, Session, running
 from host import wait_until
 from program import Rainstorm
+from schedule import SEED, fault_count, schedule
 
-FAULTS = int(os.environ.get("SOURCE_FAULTS", "50"))
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FAULTS = fault_count("SOURCE_FAULTS")
 ACCOUNTS = 200
 TABLES = ("checking", "savings", "ledger")
 
@@ -68,7 +66,7 @@ class Upstream:
     # What `sql` raises during a fault, and after a deadlock.
     errors: tuple[type[Exception], ...]
     # Named ways to make it fail. Each returns once it works again.
-    faults: list[tuple[str, Callable[[], Any]]]
+    faults: list[NamedFault]
     # Runs after the tables have been created.
     setup: str | None = None
     # Declares an integer column whose values in the old rows the source cannot know.
@@ -153,7 +151,6 @@ class Bank:
 
 def run_transfers(upstream: Upstream, rainstorm: Rainstorm) -> None:
     """Runs the whole test. Every other fault hits the database, and the rest hit the cluster."""
-    print(f"SEED={SEED}")
     for statements in filter(None, [SCHEMA, upstream.setup]):
         upstream.sql(statements)
     rainstorm.slots = len(VIEWS)
@@ -165,7 +162,7 @@ def run_transfers(upstream: Upstream, rainstorm: Rainstorm) -> None:
             freshness = f"FRESHNESS = INTERVAL '{seconds}' SECOND"
             connection.execute(f"CREATE MATERIALIZED VIEW {view} {freshness} AS {query}")
     bank, faults = Bank(upstream, database), Faults(database, SEED)
-    own_faults = itertools.islice(itertools.cycle(upstream.faults), FAULTS // 2)
+    own_faults = iter(schedule(faults.random, upstream.faults, FAULTS and FAULTS // 2))
     with running(bank.write, bank.write, bank.migrate, bank.watch) as has_ended:
 
         def pause() -> None:
@@ -177,7 +174,7 @@ def run_transfers(upstream: Upstream, rainstorm: Rainstorm) -> None:
             if faults.random.random() < 0.5:
                 bank.await_progress(has_ended)
 
-        faults.inject(FAULTS - FAULTS // 2, pause)
+        faults.inject(FAULTS and FAULTS - FAULTS // 2, pause)
         bank.await_progress(has_ended)
     print(f"{bank.moves} transfers, {bank.changes} schema changes, {bank.reads} reads")
     bank.await_agreement()
