@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from broker import kafka_broker
 from iceberg_catalog import Catalog, Table
-from mysql import mysql_server, stopped_mysql
+from mysql import mysql_server
 from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
 from schedule import SEED
@@ -87,9 +87,9 @@ def postgres(shared):
 
 
 @pytest.fixture
-def mysql(shared):
+def mysql():
     """A server of the test's own, because settings and the log belong to a whole server."""
-    with mysql_server(stored=shared.get("mysql", stopped_mysql).data) as server:
+    with mysql_server() as server:
         yield server
 
 

@@ -18,7 +18,7 @@ INSTALLERS: dict[str, Callable[[], object]] = {
     "Kafka": broker.prepared_broker,
     "SeaweedFS": seaweedfs.weed,
     "Iceberg": iceberg_catalog.class_path,
-    "MySQL": mysql.server_program,
+    "MySQL": mysql.initial_data,
     "Azurite": azurite.installed,
     "Kubernetes": lambda: kubernetes_server.tool("kubectl"),
     "pgJDBC": drivers.jdbc_jars,

@@ -1,6 +1,7 @@
 """Runs a MySQL server in a temporary directory."""
 
 import getpass
+import hashlib
 import os
 import subprocess
 import tempfile
@@ -10,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pymysql
-from host import conda_program, free_ports, wait_until
+from host import cached, conda_program, free_ports, wait_until
 from pymysql.constants import CLIENT
 
 VERSION = os.environ.get("MYSQL_VERSION", "8.4.2")
@@ -119,26 +120,29 @@ def run(connection: Any, text: str) -> list[tuple[Any, ...]]:
         return list(cursor.fetchall())
 
 
-@contextmanager
-def stopped_mysql(directory: Path) -> Iterator[Mysql]:
-    """Yields a new server that has shut down. Copying its data is quicker than initializing."""
-    server = Mysql(directory)
-    subprocess.run([*server.command(), "--initialize-insecure"], check=True)
-    server.database = None
-    try:
-        server.start()
-        server.sql(SETUP)
-    finally:
-        server.stop()
-    yield server
+def initial_data() -> Path:
+    """Returns the cached data of a new server. Copying it is quicker than initializing."""
+
+    def initialize(directory: Path) -> None:
+        server = Mysql(directory)
+        subprocess.run([*server.command(), "--initialize-insecure"], check=True)
+        server.database = None
+        try:
+            server.start()
+            server.sql(SETUP)
+        finally:
+            server.stop()
+
+    digest = hashlib.sha256(f"{SETUP} {SMALL} {LOGGING}".encode()).hexdigest()[:12]
+    return cached(f"mysql-{VERSION}-{digest}", initialize) / "data"
 
 
 @contextmanager
-def mysql_server(*options: str, stored: Path) -> Iterator[Mysql]:
-    """Starts a server with a copy of `stored` data."""
+def mysql_server(*options: str) -> Iterator[Mysql]:
+    """Starts a server with a copy of the initial data."""
     with tempfile.TemporaryDirectory() as directory:
         server = Mysql(Path(directory))
-        subprocess.run(["cp", "-a", "--sparse=always", stored, server.data], check=True)
+        subprocess.run(["cp", "-a", "--sparse=always", initial_data(), server.data], check=True)
         # The server chooses a UUID of its own.
         (server.data / "auto.cnf").unlink()
         try:

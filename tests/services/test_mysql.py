@@ -10,7 +10,7 @@ import pymysql
 import pytest
 from database import Database
 from host import wait_until
-from mysql import PASSWORD, USER, VERSION, mysql_server, stopped_mysql
+from mysql import PASSWORD, USER, VERSION, mysql_server
 from program import Rainstorm
 from transfers import Upstream, run_transfers
 
@@ -336,11 +336,10 @@ def test_readers_resume_after_restarts_but_not_after_their_log_is_purged(client,
     change_and_wait(client, mysql)
 
 
-def test_a_source_continues_on_a_replica_once_that_has_its_transactions(client, mysql, shared):
+def test_a_source_continues_on_a_replica_once_that_has_its_transactions(client, mysql):
     mysql.sql(ITEMS)
     client.sql(f"CREATE SOURCE shop {mysql.source()} FOR ALL TABLES")
-    empty = shared.get("mysql", stopped_mysql).data
-    with mysql_server("--server-id=2", "--log-replica-updates=OFF", stored=empty) as replica:
+    with mysql_server("--server-id=2", "--log-replica-updates=OFF") as replica:
         # The source keeps the option, also if the statement reports that it fails with it.
         with suppress(psycopg.Error):
             client.sql(f"ALTER SOURCE shop SET ('port' = '{replica.port}')")

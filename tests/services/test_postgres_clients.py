@@ -11,7 +11,7 @@ import pandas
 import psycopg
 import pytest
 import sqlalchemy
-from broker import maven_jars
+from drivers import jdbc_jars
 from host import HERE, TIMEOUT_SECONDS, free_ports
 from program import Rainstorm
 from psycopg import errors
@@ -20,7 +20,6 @@ from psycopg.types import TypeInfo
 # One process runs these tests, because they share a cluster.
 pytestmark = pytest.mark.xdist_group("postgres_clients")
 
-JDBC_VERSION = "42.7.8"
 PASSWORD = "testtest1"
 TOTALS = "SELECT customer, SUM(price) AS total FROM orders GROUP BY customer"
 # `prices` has no natural key, so its rows are stored with a hidden one.
@@ -184,8 +183,7 @@ def test_pgbench_looks_up_keys(port, tmp_path, mode):
 
 
 def test_jdbc_reads_metadata_and_rows(port):
-    artifact = f"-Dartifact=org.postgresql:postgresql:{JDBC_VERSION}"
-    jars = maven_jars(f"pgjdbc-{JDBC_VERSION}", "dependency:copy", artifact)
+    jars = jdbc_jars()
     address = f"jdbc:postgresql://127.0.0.1:{port}/rainstorm?user=rae&password={PASSWORD}"
     assert output("java", "-cp", jars / "*", HERE / "Metadata.java", address).splitlines() == [
         "schemas: information_schema; pg_catalog; public; rainstorm",
