@@ -1,5 +1,6 @@
 """One cluster for each pytest process, and one dbt project with its own schema for each class."""
 
+import gc
 import os
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -11,6 +12,8 @@ from host import free_ports
 from program import Rainstorm
 
 os.environ["DBT_SEND_ANONYMOUS_USAGE_STATS"] = "false"
+# dbt creates many objects, for which the default threshold collects garbage too often.
+gc.set_threshold(50_000)
 
 
 @pytest.fixture(scope="session")

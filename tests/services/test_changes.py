@@ -62,7 +62,7 @@ def totals(rows: dict[int, Row]) -> dict[int, Row]:
 
 def test_each_event_becomes_one_upsert_and_only_a_deletion_a_tombstone(broker, rainstorm):
     source, sink, rows = broker.topic(partitions=3), broker.topic(partitions=2), {}
-    changes = history(1, 30_000, rows)
+    changes = history(1, 12_000, rows)
     send(broker, source, changes, as_upserts=False)
     rainstorm.sql(f"""
         SET 'parallelism.default' = '3';

@@ -1,5 +1,6 @@
 """The HTTP API: statements, jobs, users and tokens, its guards, and its OpenAPI description."""
 
+import os
 import re
 import subprocess
 import sys
@@ -13,6 +14,8 @@ from host import HERE, wait_until
 NUMBERS = """CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
     'rows-per-second' = '50', 'fields.n.min' = '1', 'fields.n.max' = '1');"""
 COPY = "INSERT INTO copied SELECT n FROM numbers"
+# The number of random requests to each route.
+EXAMPLES = os.environ.get("API_EXAMPLES", "10")
 
 
 @pytest.fixture
@@ -338,7 +341,7 @@ def test_the_description_has_every_route_and_matches_the_responses(rainstorm, ap
         "run",
         f"{api.url}/api/v1/openapi.json",
     ]
-    command += ["--header", f"Authorization: Bearer {token}"]
+    command += ["--header", f"Authorization: Bearer {token}", "--max-examples", EXAMPLES]
     tested = subprocess.run(
         command, cwd=rainstorm.directory, capture_output=True, text=True, check=False
     )

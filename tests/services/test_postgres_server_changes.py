@@ -104,12 +104,14 @@ HARMLESS = [
 def create_views(rainstorm, postgres, tables):
     """Creates each table, and a view of it with the name `v_NAME`."""
     script = "SET 'parallelism.default' = '1';"
+    # Each checkpoint of each view takes CPU time, also while its table is idle.
+    seconds = 0.3 if len(tables) == 1 else 1
     for name, create, *_ in tables:
         postgres.sql(f"CREATE TYPE {name}_mood AS ENUM ('sad'); {create.format(t=name)}")
         more = f"'debezium.publication.name' = '{name}_feed'" if "_feed" in create else ""
         script += (
             f"CREATE TABLE {name} ({COLUMNS}) {postgres.cdc(name, more)};"
-            f"CREATE MATERIALIZED VIEW v_{name} FRESHNESS = INTERVAL '0.3' SECOND "
+            f"CREATE MATERIALIZED VIEW v_{name} FRESHNESS = INTERVAL '{seconds}' SECOND "
             f"AS SELECT * FROM {name};"
         )
     rainstorm.slots = len(tables) + 1

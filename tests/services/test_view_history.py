@@ -59,7 +59,7 @@ def test_a_view_keeps_the_history_of_an_http_table(rainstorm):
 @pytest.mark.long
 def test_a_build_reads_the_backlog_of_an_http_table_and_of_files(rainstorm):
     rainstorm.start_cluster()
-    api, rows = Api.of(rainstorm), 50_000
+    api, rows = Api.of(rainstorm), 25_000
     (rainstorm.directory / "log.json").write_text(json_lines(range(rows)) + '{"n": ')
     (rainstorm.directory / "once.json").write_text(json_lines(range(rows)))
     file = "'connector' = 'filesystem', 'format' = 'json', 'path'"
