@@ -118,11 +118,16 @@ impl Planned {
 
     /// Returns the jobs that take checkpoints, with their semantics.
     fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+        self.jobs().filter(|(plan, _)| is_durable(plan))
+    }
+
+    /// Returns all jobs, with their semantics.
+    fn jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         let jobs = self.steps.iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.as_ref()),
             _ => None,
         });
-        jobs.zip(self.semantics.iter().copied()).filter(|(plan, _)| is_durable(plan))
+        jobs.zip(self.semantics.iter().copied())
     }
 }
 
