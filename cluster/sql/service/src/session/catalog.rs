@@ -104,7 +104,7 @@ impl SharedCatalog {
     /// Returns the current version.
     ///
     /// # Errors
-    /// `Invalid` if it cannot be read. The next call tries again.
+    /// If it cannot be read. The next call tries again.
     pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>> {
         if let Some(snapshot) = lock(&self.cached).clone() {
             return Ok(snapshot);
@@ -240,22 +240,23 @@ impl SharedCatalog {
 /// Reads the catalog from a cluster's files.
 ///
 /// # Errors
-/// `Invalid` if it cannot be read.
+/// If it cannot be read.
 pub async fn read_catalog(files: Arc<dyn ObjectStore>, planner: Planner) -> Result<Catalog> {
     Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone())
 }
 
 /// Describes a failed read. Replacing the catalog is advised only if a retry cannot help.
 fn unreadable(cause: Error) -> Error {
-    let advice = match cause.kind() {
-        ErrorKind::Retry | ErrorKind::Unavailable => "try again later",
-        ErrorKind::Invalid | ErrorKind::Data | ErrorKind::Bug => {
-            "if it is damaged, replace it with `rainstorm fs put --force`, or start with an empty \
-             one after `rainstorm fs rm --force`"
-        }
+    let is_transient = matches!(cause.kind(), ErrorKind::Retry | ErrorKind::Unavailable);
+    let advice = if is_transient {
+        "try again later"
+    } else {
+        "if it is damaged, replace it with `rainstorm fs put --force`, or start with an empty one \
+         after `rainstorm fs rm --force`"
     };
     let cause = Failure::from(cause).text();
-    Error::Invalid(format!("cannot read the catalog (sdfs:///{PATH}): {cause}; {advice}"))
+    let message = format!("cannot read the catalog (sdfs:///{PATH}): {cause}; {advice}");
+    if is_transient { Error::External { message, is_transient } } else { Error::Invalid(message) }
 }
 
 #[cfg(test)]
@@ -300,7 +301,9 @@ mod tests {
     #[test]
     fn only_a_permanent_error_advises_a_repair() {
         let timeout = object_store::Error::Generic { store: "SDFS", source: "timed out".into() };
-        let transient = unreadable(Error::storage("read from SDFS", timeout)).to_string();
+        let transient = unreadable(Error::storage("read from SDFS", timeout));
+        assert_eq!(transient.kind(), ErrorKind::Retry);
+        let transient = transient.to_string();
         assert!(transient.ends_with("timed out; try again later"), "{transient}");
         let damaged = unreadable(Error::Invalid("garbage".into())).to_string();
         assert!(damaged.contains("rainstorm fs put --force"), "{damaged}");
