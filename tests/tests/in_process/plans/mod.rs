@@ -4,7 +4,7 @@
 //! `RAINSTORM_PLANS_SEED` and `RAINSTORM_PLANS_CASES` set the seed and the number of cases. A
 //! failure prints its seed and the smallest script found that fails in the same way.
 
-mod attempt;
+pub(crate) mod attempt;
 mod batch;
 mod case;
 mod decimals;
@@ -45,7 +45,7 @@ struct Found {
     count: u64,
 }
 
-fn variable(name: &str, otherwise: u64) -> u64 {
+pub(crate) fn variable(name: &str, otherwise: u64) -> u64 {
     let value = std::env::var(name).ok();
     value.map_or(otherwise, |value| value.parse().expect("a whole number"))
 }
@@ -90,7 +90,7 @@ fn report(found: &Found) -> String {
 }
 
 /// Runs a function on a thread whose stack is deep enough for planning.
-fn on_thread<T: Send + 'static>(
+pub(crate) fn on_thread<T: Send + 'static>(
     function: impl FnOnce() -> T + Send + 'static,
 ) -> std::thread::JoinHandle<T> {
     let builder = std::thread::Builder::new().stack_size(rainstorm_planner::STACK_BYTES);
