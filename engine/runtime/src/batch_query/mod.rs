@@ -71,7 +71,8 @@ type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 ///
 /// Filter and projection pushdown are missing: they find columns by name, which is ambiguous across a
 /// join, and the logical plan has had its pushdowns already. So is `aggregate_statistics`, which counts
-/// a constant NULL as one distinct value.
+/// a constant NULL as one distinct value, and `LimitPushPastWindows`, which can cut off rows that a
+/// window still needs.
 const PHYSICAL_RULES: &[&str] = &[
     "OutputRequirements",
     "join_selection",
@@ -81,7 +82,6 @@ const PHYSICAL_RULES: &[&str] = &[
     "CombinePartialFinalAggregate",
     "OptimizeAggregateOrder",
     "LimitAggregation",
-    "LimitPushPastWindows",
     "HashJoinBuffering",
     "LimitPushdown",
     "TopKRepartition",
