@@ -130,11 +130,10 @@ impl Resolver<'_> {
                 }
             }
             SelectItem::QualifiedWildcard(kind, _) => {
+                use SelectItemQualifiedWildcardKind as Qualifier;
                 let found = match kind {
-                    SelectItemQualifiedWildcardKind::ObjectName(name) => {
-                        self.qualified_wildcard(name, scope)
-                    }
-                    SelectItemQualifiedWildcardKind::Expr(expr) => {
+                    Qualifier::ObjectName(name) => self.qualified_wildcard(name, scope),
+                    Qualifier::Expr(expr) => {
                         self.expressions(expr, scope);
                         None
                     }

@@ -56,11 +56,8 @@ pub(in crate::parse) fn in_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWith
                     "float" if !is_cast => name.keyword = WIDE_FLOAT,
                     "numeric" | "decimal" | "dec" if !is_cast => name.keyword = BARE_NUMERIC,
                     test @ ("isnull" | "notnull") => {
-                        changed.extend(words(if test == "isnull" {
-                            "IS NULL"
-                        } else {
-                            "IS NOT NULL"
-                        }));
+                        let standard = if test == "isnull" { "IS NULL" } else { "IS NOT NULL" };
+                        changed.extend(words(standard));
                         continue;
                     }
                     // This hint of a WITH query is for PostgreSQL's planner.

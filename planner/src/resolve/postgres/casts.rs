@@ -110,18 +110,8 @@ impl Resolver<'_> {
                 );
                 return self.converted(number, &Kind::Numeric, to);
             }
-            (Array(own), Array(element)) if own.is_float() && element.is_decimal() => {
-                return Ok(cast_to(self.filled("postgres_float_digits($0)", &[value]), to));
-            }
-            (Array(from), Array(element)) => {
-                let is_plain = from.is_like(element)
-                    || (from.widens_to(element) && !element.is_logical())
-                    || (from.is_logical() && element.is_text())
-                    || (from.is_text() && (element.is_number() || **element == Boolean));
-                if element.is_text() && !is_plain {
-                    return Ok(self.outputs(value, from));
-                }
-                return is_plain.then(|| cast_to(value, to)).ok_or_else(refused);
+            (Array(own), Array(element)) => {
+                return self.converted_array(value, own, element).ok_or_else(refused);
             }
             (Other, _) if to.is_integer() => {
                 return Ok(cast_to(self.filled("postgres_rounded($0)", &[value]), to));
@@ -162,6 +152,22 @@ impl Resolver<'_> {
         Ok(self.filled(template, &[value]))
     }
 
+    /// Converts an array to one with other elements. Returns `None` if there is no such cast.
+    fn converted_array(&self, value: Expr, from: &Kind, element: &Kind) -> Option<Expr> {
+        let to = element.clone().array();
+        if from.is_float() && element.is_decimal() {
+            return Some(cast_to(self.filled("postgres_float_digits($0)", &[value]), &to));
+        }
+        let is_plain = from.is_like(element)
+            || (from.widens_to(element) && !element.is_logical())
+            || (from.is_logical() && element.is_text())
+            || (from.is_text() && (element.is_number() || *element == Kind::Boolean));
+        if element.is_text() && !is_plain {
+            return Some(self.outputs(value, from));
+        }
+        is_plain.then(|| cast_to(value, &to))
+    }
+
     /// Casts a value to a type in SQL, and returns the kind of the result.
     pub(super) fn cast(&mut self, expr: &mut Expr, from: &Kind, sql: &str) -> Kind {
         let to = Kind::named(sql);
@@ -172,11 +178,7 @@ impl Resolver<'_> {
             && let Some(elements) = string(expr).and_then(array::parse)
             && !elements.is_empty()
         {
-            let element = |value: Option<String>| {
-                Expr::value(value.map_or(Value::Null, Value::SingleQuotedString))
-            };
-            let elem = elements.into_iter().map(element).collect();
-            *expr = Expr::Array(Array { elem, named: true });
+            *expr = array_of_strings(elements);
             return self.cast(expr, &Kind::Text.array(), sql);
         }
         if let (Expr::Array(array), Some(sql), Some(from)) =
@@ -377,4 +379,11 @@ pub(super) fn decimal_literal(written: &str) -> Option<Expr> {
     let scale = fraction.len().min(PRECISION_MAX.checked_sub(whole)?);
     let data_type = format!("DECIMAL({}, {scale})", (whole + scale).max(1));
     Some(cast(text(&digits), custom_type(data_type)))
+}
+
+/// Returns the array constructor that has the elements of an array literal.
+fn array_of_strings(elements: Vec<Option<String>>) -> Expr {
+    let element =
+        |value: Option<String>| Expr::value(value.map_or(Value::Null, Value::SingleQuotedString));
+    Expr::Array(Array { elem: elements.into_iter().map(element).collect(), named: true })
 }
