@@ -321,6 +321,7 @@ const REFUSED: &[&str] = &[
     "SELECT k COLLATE de FROM p",
     "SELECT * FROM UNNEST(ARRAY[123, 4567]) AS u(a, b)",
     "SELECT (SELECT p2.*) FROM p2",
+    "SELECT COUNT(q.*) FROM p2",
 ];
 
 #[test]
