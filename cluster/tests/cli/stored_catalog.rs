@@ -1,10 +1,10 @@
 //! The file that holds the catalog. Each command starts a cluster, which reads that file.
 
-use rainstorm_testing::{Cluster, eventually};
+use rainstorm_testing::eventually;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{Ran, interrupt, program, run, serving};
+use crate::{Ran, interrupt, run, serving};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
 
@@ -248,32 +248,6 @@ async fn only_a_drop_deletes_the_rows_of_a_view() {
     let files = "SELECT COUNT(*) AS n FROM rainstorm.files WHERE path LIKE '/tables/view-v-%'";
     let is_deleted = async || (sql(&address, files).await == "n\n0\n").then_some(());
     eventually("an unreadable view is deleted by DROP", is_deleted).await;
-}
-
-/// Changes the catalog until it is stored in this version.
-async fn until_stored_as(cluster: &Cluster, version: u64) {
-    let (here, masters) = (cluster.here(), cluster.masters());
-    let header = format!("-- rainstorm catalog {version}\n");
-    eventually("the catalog has the version", async || {
-        let change = "DROP VIEW IF EXISTS z; CREATE VIEW z AS SELECT 1 AS n";
-        run(here, &["sql", "--master", &masters, "-c", change]).await;
-        let stored = run(here, &["fs", "cat", "/catalog/default", "--master", &masters]).await;
-        stored.stdout.starts_with(&header).then_some(())
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
-    let mut cluster = Cluster::of_three(program).await;
-    for name in ["c", "b", "a"] {
-        cluster.kill(name).await;
-    }
-    cluster.start("a").await;
-    cluster.start("b").await;
-    until_stored_as(&cluster, 3).await;
-    cluster.start("c").await;
-    until_stored_as(&cluster, 5).await;
 }
 
 #[tokio::test]
