@@ -61,7 +61,7 @@ async fn a_view_is_exact_through_a_rescale_a_suspension_and_a_rebuild_of_its_inp
             format!("{STRICT}; {before} INSERT INTO t VALUES (2); {after}; SELECT * FROM b");
         assert_eq!(cluster.sql(&script).await, [sum], "{after}");
     }
-    assert_eq!(cluster.sql(BUILDS).await, ["a,running,-2", "b,running,-2"]);
+    cluster.shows(BUILDS, &["a,running,-2", "b,running,-2"]).await;
 }
 
 #[tokio::test]
