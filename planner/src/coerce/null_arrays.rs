@@ -12,7 +12,10 @@ use rainstorm_core::semantics::SemanticsVersion;
 ///
 /// # Errors
 /// If the CASE cannot be built.
-pub(crate) fn guard_null_arrays(expr: Expr, version: SemanticsVersion) -> Result<Transformed<Expr>> {
+pub(crate) fn guard_null_arrays(
+    expr: Expr,
+    version: SemanticsVersion,
+) -> Result<Transformed<Expr>> {
     if let Expr::ScalarFunction(call) = &expr
         && version >= SemanticsVersion::V4
         && matches!(call.name(), "array_has_all" | "array_has_any")

@@ -28,7 +28,13 @@ impl Purpose {
 
 impl Resolver<'_> {
     /// Converts an exact number if the common kind is a float.
-    pub(super) fn match_float(&mut self, expr: &mut Expr, own: &Kind, common: &Kind, purpose: Purpose) {
+    pub(super) fn match_float(
+        &mut self,
+        expr: &mut Expr,
+        own: &Kind,
+        common: &Kind,
+        purpose: Purpose,
+    ) {
         if !self.is_postgres() || self.version() < SemanticsVersion::V4 || !common.is_float() {
             return;
         }
