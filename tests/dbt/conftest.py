@@ -69,7 +69,7 @@ class Workbench:
 
     def connect(self):
         settings = ["table.sql-dialect=postgres", f"search_path={self.schema}"]
-        options = " ".join(f"-c {it}" for it in [*settings, "statement_timeout=100000"])
+        options = " ".join(f"-c {it}" for it in [*settings, "statement_timeout=300000"])
         address = f"host=127.0.0.1 port={self.port} user=rainstorm"
         connection = psycopg.connect(address, options=options, autocommit=True)
         return self.resources.enter_context(closing(connection))
