@@ -83,18 +83,28 @@ async fn concurrent_writing_withs_lose_no_change_and_do_not_deadlock() {
     let server = start_postgres().await;
     let mut raw = server.raw().await;
     raw.rows(TABLES).await;
-    let client = async |first: i32| {
-        let mut raw = server.raw().await;
+    // The clients begin by waiting for different rows.
+    raw.rows("BEGIN; SELECT * FROM queue FOR UPDATE").await;
+    let mut clients = Vec::new();
+    for first in [1, 2, 1, 2] {
+        let mut client = server.raw().await;
         let sql = format!(
             "WITH a AS (UPDATE queue SET tries = tries + 1 WHERE id = {first} RETURNING *),
                   b AS (UPDATE queue SET tries = tries + 1 WHERE id <> {first} RETURNING *)
              INSERT INTO done SELECT * FROM a UNION ALL SELECT * FROM b"
         );
-        for _ in 0..5 {
-            raw.rows(&sql).await;
+        client.start(&sql).await;
+        assert!(tokio::time::timeout(Duration::from_millis(300), client.replies()).await.is_err());
+        clients.push((client, sql));
+    }
+    raw.rows("COMMIT").await;
+    join_all(clients.iter_mut().map(async |(client, sql)| {
+        assert_eq!(client.replies().await, ["INSERT 0 2", "ready I"]);
+        for _ in 1..5 {
+            client.rows(sql).await;
         }
-    };
-    join_all([1, 2, 1, 2].map(client)).await;
+    }))
+    .await;
     assert_eq!(raw.rows("SELECT tries FROM queue").await, ["20", "20"]);
     assert_eq!(raw.rows("SELECT count(*), count(DISTINCT tries) FROM done").await, ["40|20"]);
 }

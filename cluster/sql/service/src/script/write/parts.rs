@@ -61,6 +61,8 @@ impl ScriptRun {
                     (_, Ended::Blocked(part, row)) => {
                         attempt.undo();
                         part.wait_for(row).await?;
+                        // Statements that each kept the row that they waited for would block each other forever.
+                        attempt.undo();
                     }
                 }
             }
