@@ -82,7 +82,7 @@ impl RaftLog {
 
     /// Appends the next entry.
     pub(crate) fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.at.index, self.last().index + 1, "entries have no gaps");
+        assert_eq!(entry.at.index, self.last().index + 1, "entries have no gaps");
         if let Content::Group(group) = &entry.content {
             self.groups.push((entry.at.index, group.clone()));
         }

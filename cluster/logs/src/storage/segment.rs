@@ -79,7 +79,7 @@ fn push_frame(bytes: &mut Vec<u8>, tag: [u8; 4], payload: &[u8]) {
 fn frame(bytes: &[u8], tag: [u8; 4]) -> Option<&[u8]> {
     let (head, rest) = bytes.split_at_checked(FRAME_HEAD)?;
     let (found, sizes) = head.as_chunks::<4>();
-    debug_assert!(sizes.is_empty());
+    assert!(sizes.is_empty());
     let [found, length, checksum] = found else { return None };
     let payload = rest.get(..u32::from_le_bytes(*length) as usize)?;
     let is_whole = *found == tag && crc32c::crc32c(payload) == u32::from_le_bytes(*checksum);

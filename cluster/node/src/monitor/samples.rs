@@ -34,7 +34,7 @@ struct Labelled<'a>(&'a mut Vec<Sample>, Labels);
 impl Labelled<'_> {
     fn add(&mut self, family: &'static MetricFamily, value: f64) {
         let names = self.1.iter().map(|(name, _)| name);
-        debug_assert!(names.eq(family.labels), "wrong labels for {}", family.name);
+        assert!(names.eq(family.labels), "wrong labels for {}", family.name);
         self.0.push(Sample { family, labels: self.1.clone(), value });
     }
 

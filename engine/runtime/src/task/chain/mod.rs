@@ -259,7 +259,7 @@ impl Chain {
 
     /// Begins a step. The previous one must have been [pulled](Self::pull) to its end.
     pub(crate) fn begin(&mut self, step: Step, now: TimestampMs) {
-        debug_assert!(self.rest.is_empty() && self.links.iter().all(|link| link.output.is_empty()));
+        assert!(self.rest.is_empty() && self.links.iter().all(|link| link.output.is_empty()));
         let first = usize::from(matches!(step, Step::Ended));
         self.rest.push((step, first));
         self.now = now;

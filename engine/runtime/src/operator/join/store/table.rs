@@ -160,7 +160,7 @@ impl RowTable {
     }
 
     fn append(&mut self, rows: RecordBatch, hashes: &[u64]) -> Result<()> {
-        debug_assert_eq!(rows.num_rows(), hashes.len(), "one hash per row");
+        assert_eq!(rows.num_rows(), hashes.len(), "one hash per row");
         if rows.num_rows() == 0 {
             return Ok(());
         }
