@@ -23,7 +23,7 @@ impl Scripts {
         &self,
         relation: &Arc<Definition>,
     ) -> Result<RecordBatch, Error> {
-        let it = self.timeline("SHOW HISTORY").await?.history(relation).await?;
+        let it = self.timeline().await?.history(relation).await?;
         let values =
             [it.length.as_millis() as u64, it.earliest.0, it.changed.0, it.frontier.0, it.bytes];
         let column = |value: u64| Arc::new(Int64Array::from(vec![value as i64])) as ArrayRef;

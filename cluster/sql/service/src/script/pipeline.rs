@@ -87,11 +87,7 @@ impl ScriptRun {
                 self.await_source(id, awaited, *is_new, events).boxed()
             }
             PipelineStep::SetHistory(relation, length) => {
-                return Ok(scripts
-                    .timeline("a history")
-                    .await?
-                    .set_history(relation, *length)
-                    .await?);
+                return Ok(scripts.timeline().await?.set_history(relation, *length).await?);
             }
             PipelineStep::CheckPython(_) => return Ok(()),
             PipelineStep::ShowHistory(relation) => {

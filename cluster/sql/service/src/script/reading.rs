@@ -52,7 +52,7 @@ pub(crate) struct Read {
 
 impl Scripts {
     /// Returns the timeline of this leader.
-    pub(crate) async fn timeline(&self, _statement: &str) -> Result<Arc<Timeline>> {
+    pub(crate) async fn timeline(&self) -> Result<Arc<Timeline>> {
         self.runner.timeline().open().await
     }
 
@@ -240,7 +240,7 @@ impl ScriptRun {
         if relations.is_empty() {
             return Ok(None);
         }
-        let timeline = self.scripts.timeline("this statement").await?;
+        let timeline = self.scripts.timeline().await?;
         let reader = self.reader();
         let (mut read, warnings) = match self.transaction() {
             _ if let Some(at) = reader.settings.as_of => (
@@ -337,7 +337,7 @@ impl ScriptRun {
     /// Runs FLUSH.
     pub(super) async fn flush(&self, events: &Events) -> Result<(), Stop> {
         let (scripts, mut reader) = (&self.scripts, self.reader());
-        let timeline = scripts.timeline("FLUSH").await?;
+        let timeline = scripts.timeline().await?;
         reader.floor.raise(timeline.confirmed_now().await?);
         let fails_if_behind = std::mem::replace(&mut reader.settings.fails_if_behind, false);
         (reader.settings.is_strict, reader.settings.timeout) = (false, FLUSH_INTERVAL);

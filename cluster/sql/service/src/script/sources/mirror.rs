@@ -92,7 +92,7 @@ async fn attempt(
 ) -> Result<bool> {
     let mut changes = scripts.planner.catalog.changes();
     let (timeline, snapshot) =
-        (scripts.timeline("a source").await?, scripts.planner.catalog.snapshot().await?);
+        (scripts.timeline().await?, scripts.planner.catalog.snapshot().await?);
     let Some(own) = snapshot.catalog.source_with_id(&source.id) else {
         if snapshot.has_dropped(&source.id) {
             remove(scripts, &timeline, &source.id).await?;

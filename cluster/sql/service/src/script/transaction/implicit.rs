@@ -72,7 +72,7 @@ impl Scripts {
         let id = request.variables.get(IMPLICIT_VARIABLE).ok_or_else(lost)?;
         let outcome = match control {
             ImplicitControl::Begin => {
-                let timeline = self.timeline("a transaction").await?;
+                let timeline = self.timeline().await?;
                 self.transactions.begin_implicit(id.clone(), timeline);
                 if send(events, Event::Message("BEGIN".to_owned())).await.is_ok() {
                     events.closed().await;

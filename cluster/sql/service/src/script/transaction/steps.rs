@@ -80,7 +80,7 @@ impl ScriptRun {
             transactions.close(&implicit.id);
             implicit.made_explicit(open.id)
         } else {
-            Transaction::new(open.id, scripts.timeline("BEGIN").await?, transactions.owner(None))
+            Transaction::new(open.id, scripts.timeline().await?, transactions.owner(None))
         };
         transaction.set_isolation(open.isolation);
         *lock(&self.transaction) = transactions.begin(transaction, Arc::clone(&scripts.node.clock));

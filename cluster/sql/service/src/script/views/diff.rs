@@ -66,7 +66,7 @@ impl ScriptRun {
         views: &[Arc<TableDefinition>; 2],
     ) -> Result<[Snapshot; 2], Stop> {
         let (scripts, mut reader) = (&self.scripts, self.reader());
-        let (timeline, clock) = (scripts.timeline("SHOW DIFF").await?, &scripts.node.clock);
+        let (timeline, clock) = (scripts.timeline().await?, &scripts.node.clock);
         let relations = views.iter().map(|view| view.managed().ok_or_else(|| dropped(&view.name)));
         let relations = relations.collect::<Result<Vec<_>>>()?;
         let deadline = clock.instant() + reader.settings.timeout;

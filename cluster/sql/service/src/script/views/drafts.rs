@@ -43,7 +43,7 @@ impl ScriptRun {
         keeps_state: bool,
         events: &Events,
     ) -> Result<(), Stop> {
-        let timeline = self.scripts.timeline("replacing a view").await?;
+        let timeline = self.scripts.timeline().await?;
         let start = Box::pin(self.scripts.start_of(&timeline, draft, keeps_state)).await?;
         let lines =
             start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
@@ -88,7 +88,7 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let (scripts, planner) = (&self.scripts, &self.scripts.planner);
-        let timeline = scripts.timeline("replacing a view").await?;
+        let timeline = scripts.timeline().await?;
         let before = planner.catalog.snapshot().await?;
         let original =
             before.catalog.view_with_id(id).and_then(|draft| before.catalog.original_of(draft));
@@ -178,7 +178,7 @@ impl Scripts {
         keeps_state: bool,
         events: &Events,
     ) -> Result<(), Stop> {
-        let timeline = self.timeline("replacing a view").await?;
+        let timeline = self.timeline().await?;
         // The script may have renamed the draft or one of its inputs.
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let draft = catalog.view_with_id(&record.id).ok_or_else(|| dropped(&draft.name))?;

@@ -118,7 +118,7 @@ impl ScriptRun {
         (number, mut job): (usize, Option<Step>),
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
-        let (scripts, timeline) = (&self.scripts, self.scripts.timeline("this statement").await?);
+        let (scripts, timeline) = (&self.scripts, self.scripts.timeline().await?);
         let mut planned =
             Writer::new(scripts, Arc::new(plan), timeline, self.transaction(), self.limits);
         planned.lock_table().await?;

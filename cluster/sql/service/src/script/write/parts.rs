@@ -41,7 +41,7 @@ impl ScriptRun {
         timeout: Option<Duration>,
         events: &Events,
     ) -> Result<(Writer, Outcome), Stop> {
-        let timeline = self.scripts.timeline("this statement").await?;
+        let timeline = self.scripts.timeline().await?;
         let open = self.transaction();
         let transaction = open.clone().unwrap_or_else(|| self.begin_own(Arc::clone(&timeline)));
         let (plan, joined) = (Arc::new(plan), Some(Arc::clone(&transaction)));
