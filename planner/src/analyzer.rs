@@ -44,6 +44,7 @@ use crate::normalize::{
 };
 use crate::options::options;
 use crate::session::QueryContext;
+use crate::settings::Overflow;
 use crate::stream::{Pinned, Sealed, TemporalTable, node_of, plan_of};
 use crate::subquery::{by_key, dependent, extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
@@ -232,6 +233,8 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
     let overflow = context.session.settings.overflow();
     let plan = conversions::convert_casts(plan, context.semantics(), overflow)?;
     let plan = sizes::limit_sizes(plan)?;
+    let checks_overflow =
+        overflow != Overflow::Wrap && context.semantics().version >= SemanticsVersion::V4;
     let string_casts = StringCasts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;
     let equality = Equality::new(context.functions, context.is_postgres())?;
@@ -239,7 +242,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
         plan,
         &[],
         &[
-            &|expr, _| Ok(arguments::fold_constant_arguments(expr)),
+            &|expr, _| Ok(arguments::fold_constant_arguments(expr, checks_overflow)),
             &|expr, _| Ok(chains::flatten_coalesce(expr)),
             &|expr, schema| Ok(time_precision::floor_time_casts(expr, schema, &to_coarser)),
             &|expr, schema| Ok(map_keys::cast_map_keys(expr, schema)),

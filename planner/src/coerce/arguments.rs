@@ -6,27 +6,48 @@
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
+use datafusion::logical_expr::{BinaryExpr, Cast, Expr, ExprSchemable, Operator};
 use rainstorm_core::semantics::SemanticsVersion;
 
 use crate::check::constants::constant_value;
 
 /// Folds the constant arguments of a call. An argument that fails is kept, and is reported later if
-/// it is not in a branch that may be skipped.
-pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
+/// it is not in a branch that may be skipped. With `checks_overflow`, so is one that overflows.
+pub(crate) fn fold_constant_arguments(mut expr: Expr, checks_overflow: bool) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let mut changed = false;
     for argument in &mut call.args {
         if matches!(argument, Expr::Cast(_) | Expr::Negative(_) | Expr::BinaryExpr(_))
             && let Some(value) = constant_value(argument)
+            && !(checks_overflow && argument.exists(|part| Ok(overflows(part))).unwrap_or(true))
         {
             *argument = Expr::Literal(value, None);
             changed = true;
         }
     }
     if changed { Transformed::yes(expr) } else { Transformed::no(expr) }
+}
+
+/// Returns whether an operation on constant integers overflows. Until it is checked, it wraps around.
+fn overflows(expr: &Expr) -> bool {
+    let integer =
+        |operand: &Expr| constant_value(operand).filter(|value| value.data_type().is_integer());
+    match expr {
+        Expr::Negative(operand) => {
+            integer(operand).is_some_and(|value| value.arithmetic_negate().is_err())
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+            match (integer(left), op, integer(right)) {
+                (Some(left), Operator::Plus, Some(right)) => left.add_checked(right).is_err(),
+                (Some(left), Operator::Minus, Some(right)) => left.sub_checked(right).is_err(),
+                (Some(left), Operator::Multiply, Some(right)) => left.mul_checked(right).is_err(),
+                _ => false,
+            }
+        }
+        _ => false,
+    }
 }
 
 /// Folds the places of ROUND before coercion, from version 4 on. The expression around the call
