@@ -31,6 +31,10 @@ pub struct RowCheck {
 }
 
 impl SourceSpec {
+    /// The table of the source that numbers the rows of a VALUES.
+    #[doc(hidden)]
+    pub const VALUES: &str = "VALUES";
+
     /// Makes the source reject the rows on which one of these checks fails. They become the first
     /// two steps of [`prepare`](Self::prepare): one appends their values, and one removes them.
     ///

@@ -66,7 +66,7 @@ impl Lowering<'_> {
         self.flow.add(FlowNode {
             kind: FlowKind::Source(Box::new(SourceSpec {
                 id: OperatorId(0),
-                table: "VALUES".to_owned(),
+                table: SourceSpec::VALUES.to_owned(),
                 connector: "datagen".to_owned(),
                 options,
                 table_schema: Arc::clone(&schema) as _,

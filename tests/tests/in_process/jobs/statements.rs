@@ -94,3 +94,18 @@ async fn a_session_outlives_a_thousand_others() {
     assert!(testbed.run(in_session("prompt", "DESCRIBE slow")).await.finished);
     testbed.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_view_has_the_rows_of_its_constant_input() {
+    let testbed = Testbed::start().await;
+    testbed.run(in_session("s", "CREATE TABLE a (x INT); INSERT INTO a VALUES (1), (10)")).await;
+    for view in 0..8 {
+        let text = format!(
+            "CREATE MATERIALIZED VIEW v{view} AS SELECT * FROM a, (VALUES (1), (2)) t(n);
+            SELECT SUM(x * n) FROM v{view}"
+        );
+        let answer = testbed.run(in_session("s", &text)).await;
+        assert!(answer.rows().contains("| 33 "), "{answer:?}");
+    }
+    testbed.stop().await;
+}

@@ -89,7 +89,11 @@ impl Goal {
         if spec.query.is_some() {
             return Ok(Some(Self::End));
         }
-        let enumerator = connector::source(spec, context)?.enumerator();
+        let source = connector::source(spec, context)?;
+        if spec.table == SourceSpec::VALUES && source.bounded() {
+            return Ok(Some(Self::End));
+        }
+        let enumerator = source.enumerator();
         if enumerator.as_ref().is_some_and(|it| it.is_ticked()) {
             return Ok(Some(Self::Unknown));
         }
