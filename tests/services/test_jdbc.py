@@ -186,3 +186,21 @@ def test_a_task_that_stays_behind_gives_up_its_second_connection(rainstorm, post
     wait_until("another client of the role connects", connects)
     job = rainstorm.job("behind")
     assert (job["state"], job["restarts"]) == ("running", 0)
+
+
+@pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
+def test_a_key_with_a_null_has_one_row(rainstorm, postgres, guarantee):
+    postgres.sql("CREATE TABLE report (region text, year int, total bigint, UNIQUE (region, year))")
+    target = postgres.jdbc("report", f", 'sink.delivery-guarantee' = '{guarantee}'")
+    rainstorm.start_cluster()
+    rainstorm.sql(
+        f"""CREATE TABLE orders (id int PRIMARY KEY, region text, year int, amount int);
+        INSERT INTO orders VALUES (1, NULL, 1, 5), (2, NULL, 2, 10), (3, NULL, NULL, 1);
+        CREATE MATERIALIZED VIEW totals AS
+        SELECT region, year, sum(amount) AS total FROM orders GROUP BY region, year;
+        CREATE SINK copy FROM totals {target};
+        UPDATE orders SET amount = 20 WHERE id = 2; FLUSH;
+        UPDATE orders SET region = 'north' WHERE id = 1"""
+    )
+    rows = [(None, None, 1), ("north", 1, 5), (None, 2, 20)]
+    wait_until("they are equal", lambda: postgres.sql("SELECT * FROM report ORDER BY 3") == rows)

@@ -18,7 +18,7 @@ use super::limits::{Limit, Limits};
 use super::record::Record;
 use super::sender::Sender;
 use super::upsert_buffer::UpsertBuffer;
-use crate::table::is_topic_name;
+use crate::table::{TableKind, is_topic_name};
 
 /// Records are passed on in runs of about this size, which stay in the processor's cache.
 const RUN_BYTES: usize = 128 << 10;
@@ -165,6 +165,10 @@ impl SinkWriter for KafkaWriter {
                 record.topic.unwrap_or_default().clone_into(&mut topic);
             }
             let refusal = match &limit {
+                // Kafka neither orders nor compacts messages without a key.
+                Ok(_) if record.key.is_none() && self.table.kafka.kind == TableKind::Upsert => {
+                    Some("its key is NULL; replace NULL with COALESCE".to_owned())
+                }
                 Ok(limit) => limit.refusal(&record, now),
                 Err(reason) => Some(reason.clone()),
             };

@@ -53,6 +53,17 @@ pub(super) fn has_deletion(lines: &[u8]) -> bool {
     memchr::memmem::find(lines, b"\tf\n").is_some()
 }
 
+/// Returns whether any line of a record has a NULL in its key.
+pub(super) fn has_null_key(layout: &Layout, lines: &[u8]) -> bool {
+    let has_null = |line: &[u8]| {
+        let mut values = line.split(|byte| *byte == b'\t').enumerate();
+        values.any(|(column, value)| value == b"\\N" && layout.key.contains(&column))
+    };
+    !layout.key.is_empty()
+        && memchr::memmem::find(lines, b"\\N").is_some()
+        && lines.split(|byte| *byte == b'\n').any(has_null)
+}
+
 /// Takes the first record off `records`, and returns its layout and its lines.
 pub(super) fn decode<'a>(records: &mut &'a [u8]) -> Result<(Layout, &'a [u8])> {
     let header = memchr::memchr(b'\n', records).and_then(|end| records.split_off(..=end));

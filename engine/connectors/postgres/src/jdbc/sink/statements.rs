@@ -29,6 +29,8 @@ pub(super) struct Statements {
     pub(super) changes: String,
     pub(super) create_changes: String,
     pub(super) copy_changes: String,
+    /// Deletes the rows whose changed key has a NULL, which neither `=` nor ON CONFLICT finds.
+    pub(super) delete_null_keys: String,
     /// These two apply the temporary table.
     pub(super) delete: String,
     pub(super) insert: String,
@@ -57,6 +59,7 @@ impl Statements {
                  ALTER TABLE {changes} ADD {NUMBER} int8 GENERATED ALWAYS AS IDENTITY (CACHE 100000)"
             ),
             copy_changes: format!("COPY {changes} ({names}) FROM STDIN"),
+            delete_null_keys: String::new(),
             delete: String::new(),
             insert: format!("{insert} FROM {changes} ORDER BY {NUMBER}"),
             changes: changes.clone(),
@@ -69,6 +72,13 @@ impl Statements {
         others.retain(|column| key.iter().all(|part| part.name != column.name));
         let assign = |from: &str| list(&others, ", ", |name| format!("{name} = {from}.{name}"));
         let same_key = list(&key, " AND ", |name| format!("t.{name} = c.{name}"));
+        let has_null = |of: &str| list(&key, " OR ", |name| format!("{of}.{name} IS NULL"));
+        let is_same = list(&key, " AND ", |name| format!("t.{name} IS NOT DISTINCT FROM c.{name}"));
+        statements.delete_null_keys = format!(
+            "DELETE FROM {target} t WHERE ({}) AND EXISTS (SELECT FROM {changes} c WHERE ({}) AND {is_same})",
+            has_null("t"),
+            has_null("c")
+        );
         let key = list(&key, ", ", str::to_owned);
         let last = format!(
             "(SELECT DISTINCT ON ({key}) * FROM {changes} ORDER BY {key}, {NUMBER} DESC) c"

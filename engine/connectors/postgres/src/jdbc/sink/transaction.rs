@@ -36,6 +36,8 @@ pub(super) struct Transactions {
     destination: Option<Destination>,
     /// Whether the temporary table may have a deletion.
     has_deletions: bool,
+    /// Whether it has a key with a NULL.
+    has_null_keys: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,7 @@ impl Transactions {
             is_open: false,
             destination: None,
             has_deletions: false,
+            has_null_keys: false,
         })
     }
 
@@ -94,6 +97,7 @@ impl Transactions {
         for lines in lines {
             self.has_deletions =
                 self.has_deletions || (!layout.key.is_empty() && record::has_deletion(lines));
+            self.has_null_keys = self.has_null_keys || record::has_null_key(layout, lines);
             input.send(Bytes::copy_from_slice(lines)).await.map_err(of_client)?;
         }
         input.finish().await.map(drop).map_err(of_client)
@@ -148,6 +152,9 @@ impl Transactions {
         else {
             return Ok(());
         };
+        if std::mem::take(&mut self.has_null_keys) {
+            self.connection.run(&statements.delete_null_keys).await?;
+        }
         if std::mem::take(&mut self.has_deletions) {
             self.connection.run(&statements.delete).await?;
         }
