@@ -3,12 +3,14 @@
 import shutil
 import subprocess
 import threading
+from contextlib import closing
 
 import pytest
 from host import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm
 from seaweedfs import KEYS, Proxy, isolated
 from test_kafka_sink import copy, numbers, written
+from webhooks import Receiver
 
 TOTALS = "SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids FROM t"
 NUMBERS = """SET 'execution.checkpointing.interval' = '200 ms';
@@ -160,6 +162,39 @@ def test_a_copy_leaves_the_slot_of_a_source_alone_until_it_is_resumed(
     restore()
     restored.sql("ALTER SOURCE shop SET ('hostname' = '127.0.0.1')")
     wait_until("the source is current", lambda: len(restored.sql("SELECT * FROM shop.items")) == 2)
+
+
+def test_a_copy_suspends_its_sinks_and_warns_of_their_targets(rainstorm, restored, postgres):
+    postgres.sql(
+        "CREATE TABLE stock (id int PRIMARY KEY); CREATE TABLE exact (LIKE stock INCLUDING ALL)"
+    )
+    once = ", 'sink.delivery-guarantee' = 'exactly-once'"
+    with closing(Receiver()) as receiver:
+        rainstorm.start_cluster()
+        rainstorm.sql(
+            f"""CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
+            CREATE SINK copy FROM t {postgres.jdbc("stock")};
+            CREATE SINK exact FROM t {postgres.jdbc("exact", once)};
+            CREATE SINK hook FROM t WITH ('connector' = 'webhook', 'url' = '{receiver.url}');
+            CREATE SINK void FROM t WITH ('connector' = 'blackhole')"""
+        )
+        saved = str(rainstorm.directory / "saved")
+        rainstorm.run("backup", saved)
+        rainstorm.close()
+        notes = restored.attempt("restore", saved, "--data", "m1").stderr
+        assert "view hook is suspended: it writes to another system (webhook)" in notes
+        restored.start_cluster()
+        restored.sql("INSERT INTO t VALUES (2); FLUSH")
+        sinks = {
+            sink["name"]: (sink["state"] == "suspended", "backup" in (sink["error"] or ""))
+            for sink in restored.sql("SHOW SINKS")
+        }
+        stopped = {"copy": (True, True), "exact": (True, False), "hook": (True, True)}
+        assert sinks == stopped | {"void": (False, False)}
+        assert len(receiver.accepted()) == 1
+        assert "may differ" in restored.attempt("sql", "-c", "ALTER SINK copy RESUME").stderr
+        wait_until("the sink writes", lambda: len(postgres.sql("SELECT FROM stock")) == 2)
+        assert "may differ" in restored.sql("SHOW SINKS")[0]["error"]
 
 
 def test_a_copy_does_not_repeat_messages_that_were_published_after_the_backup(

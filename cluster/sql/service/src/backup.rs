@@ -27,7 +27,7 @@ use rainstorm_proto::client::ExecuteRequest;
 
 use crate::events::Stop;
 use crate::inference::FileInference;
-use crate::planning::{VIEW_VARIABLE, script_of};
+use crate::planning::{RESTORED_VARIABLE, VIEW_VARIABLE, script_of};
 use crate::planning_threads;
 use crate::script::views::job_of;
 use crate::session::catalog::SharedCatalog;
@@ -50,6 +50,8 @@ pub struct Outside {
     /// The running jobs and views that change other systems, by name, with what they do.
     jobs: BTreeMap<String, String>,
     views: BTreeMap<String, String>,
+    /// The jobs of the sinks that would not notice what they have written since the backup, by name.
+    unaware_sinks: BTreeMap<String, String>,
     /// The ids of the shared sources that use a replication slot, by name.
     sources: BTreeMap<String, String>,
     /// The locations of checkpoints on S3, by job.
@@ -77,6 +79,7 @@ impl Outside {
             errors: Vec::new(),
             jobs: BTreeMap::new(),
             views: BTreeMap::new(),
+            unaware_sinks: BTreeMap::new(),
             sources: BTreeMap::new(),
             checkpoints: BTreeMap::new(),
         };
@@ -112,6 +115,11 @@ impl Outside {
     /// `Storage`.
     pub async fn detach(&self, resumes: bool) -> Result<Vec<String>> {
         let mut notes = Vec::new();
+        for (name, job) in &self.unaware_sinks {
+            self.mark_as_restored(job).await?;
+            notes
+                .push(format!("the target of sink {name} keeps what was written after the backup"));
+        }
         for (name, url) in &self.checkpoints {
             location::disown(&*self.files, name).await?;
             self.stop_job(name, &format!("keeps its checkpoints in {url}")).await?;
@@ -173,6 +181,15 @@ impl Outside {
         JobRecords::new(&self.files).update(name, stop).await
     }
 
+    async fn mark_as_restored(&self, job: &str) -> Result<()> {
+        let mark = |record: &mut JobRecord| {
+            if let Some(submission) = &mut record.submission {
+                submission.request.variables.insert(RESTORED_VARIABLE.to_owned(), String::new());
+            }
+        };
+        JobRecords::new(&self.files).update(job, mark).await
+    }
+
     async fn suspend_view(&self, name: &str) -> Result<()> {
         let suspend = |catalog: &mut Catalog| {
             let before = catalog.clone();
@@ -209,11 +226,17 @@ impl Outside {
                 }
             }
         }
-        for (view, record) in catalog.materialized_views().filter(|(_, it)| !it.is_suspended) {
+        for (view, record) in catalog.materialized_views() {
             let (definitions, request) = job_of(view, &record, catalog, &BTreeMap::new());
             let steps = self.plan(&request, &definitions, &InferredTables::default()).await;
-            let effects = self.effects(steps);
-            self.views.extend(effects.map(|effects| (view.name.clone(), effects)));
+            let is_aware = |steps: &Vec<Step>| steps.iter().all(|step| self.is_aware(step));
+            if view.is_sink() && !steps.as_ref().is_some_and(is_aware) {
+                self.unaware_sinks.insert(view.name.clone(), request.job_name);
+            }
+            if !record.is_suspended {
+                let effects = self.effects(steps);
+                self.views.extend(effects.map(|effects| (view.name.clone(), effects)));
+            }
         }
         Ok(())
     }
@@ -283,7 +306,11 @@ impl Outside {
                     for stage in &plan.graph.stages {
                         if let Some(source) = &stage.source {
                             self.note_table(&source.table, &source.connector, &source.options);
-                            let log = connector::named(&source.connector)
+                            let connector = connector::named(&source.connector);
+                            effects.extend(
+                                connector.and_then(|it| it.effect_of_reading(&source.options)),
+                            );
+                            let log = connector
                                 .filter(|connector| !connector.reads_without_slot())
                                 .and_then(|connector| connector.shared_log(&source.options));
                             effects.extend(log.map(|log| format!("{USES_SLOT} of {log}")));
@@ -305,7 +332,24 @@ impl Outside {
     fn note_sink(&mut self, sink: &SinkSpec) -> Option<String> {
         let SinkTarget::Connector { connector, options, .. } = &sink.target else { return None };
         self.note_table(&sink.table, connector, options);
-        place_outside(connector, options).map(|place| format!("writes to {place}"))
+        target_outside(connector, options).map(|place| format!("writes to {place}"))
+    }
+
+    /// Returns whether the sinks of a step undo what they wrote after its checkpoint, or refuse to continue.
+    fn is_aware(&self, step: &Step) -> bool {
+        let Step::Job(plan) = step else { return true };
+        plan.graph.stages.iter().filter_map(|stage| stage.sink.as_ref()).all(|sink| {
+            let SinkTarget::Connector { connector: name, options, .. } = &sink.target else {
+                return true;
+            };
+            let created = connector::sink(sink, &self.context);
+            let keeps_progress = |it: &dyn Connector| it.has_files() || it.catalog().is_some();
+            target_outside(name, options).is_none()
+                || match created.as_ref().ok().and_then(|sink| sink.outbox()) {
+                    Some(outbox) => outbox.refuses_rollback(),
+                    None => connector::named(name).is_some_and(keeps_progress),
+                }
+        })
     }
 
     fn note_table(&mut self, name: &str, connector: &str, options: &Options) {
@@ -321,6 +365,16 @@ impl Outside {
             }
         }
     }
+}
+
+/// Returns where a sink writes, unless its rows are known to stay in the cluster.
+fn target_outside(connector: &str, options: &Options) -> Option<String> {
+    let known = connector::named(connector);
+    let directory = known.and_then(|known| known.directory_option(options)).unwrap_or("path");
+    let stays_inside = options.get(directory).is_some_and(|path| is_in_sdfs(path))
+        || known.is_some_and(|known| known.log_directory().is_some() || known.discards_rows());
+    let unknown_place = || (!stays_inside).then(|| format!("another system ({connector})"));
+    place_outside(connector, options).or_else(unknown_place)
 }
 
 /// Returns where a table's rows are stored, if they are stored outside SDFS.

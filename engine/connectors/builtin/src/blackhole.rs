@@ -31,6 +31,10 @@ impl Connector for Blackhole {
         "blackhole"
     }
 
+    fn discards_rows(&self) -> bool {
+        true
+    }
+
     fn options(&self) -> &'static [OptionSpec] {
         &[HASH_ROWS]
     }

@@ -68,6 +68,10 @@ impl Connector for Print {
         "print"
     }
 
+    fn discards_rows(&self) -> bool {
+        true
+    }
+
     fn options(&self) -> &'static [OptionSpec] {
         SPECS
     }

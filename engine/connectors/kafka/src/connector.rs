@@ -33,6 +33,10 @@ impl Connector for Kafka {
         TableKind::Plain.connector()
     }
 
+    fn effect_of_reading(&self, options: &Values) -> Option<String> {
+        commits_to_group(options)
+    }
+
     fn options(&self) -> &'static [OptionSpec] {
         &options::KAFKA
     }
@@ -77,6 +81,10 @@ impl Connector for Kafka {
 impl Connector for UpsertKafka {
     fn name(&self) -> &'static str {
         TableKind::Upsert.connector()
+    }
+
+    fn effect_of_reading(&self, options: &Values) -> Option<String> {
+        commits_to_group(options)
     }
 
     fn options(&self) -> &'static [OptionSpec] {
@@ -201,6 +209,14 @@ fn affects_rows(key: &str, values: &Values) -> bool {
 fn warnings(kind: TableKind, options: &Values) -> Vec<String> {
     let properties = Properties::parse(kind.connector(), &Options::new(options));
     properties.map(|properties| properties.warnings().to_vec()).unwrap_or_default()
+}
+
+/// Describes the commits of a source that has a consumer group.
+fn commits_to_group(options: &Values) -> Option<String> {
+    let commits = options.get("properties.commit.offsets.on.checkpoint");
+    let commits = commits.is_none_or(|value| value.eq_ignore_ascii_case("true"));
+    let group = options.get("properties.group.id").filter(|_| commits)?;
+    Some(format!("commits offsets to Kafka's consumer group '{group}'"))
 }
 
 #[cfg(test)]

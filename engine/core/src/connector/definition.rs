@@ -165,6 +165,20 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
+    /// Says how reading a table changes another system, other than by a replication slot, if it does. A
+    /// cluster that is restored from a backup does not resume such a reader by itself.
+    #[doc(hidden)]
+    fn effect_of_reading(&self, _options: &Values) -> Option<String> {
+        None
+    }
+
+    /// Returns whether its sink stores and sends nothing. A cluster that is restored from a backup assumes
+    /// that any other sink without a path in SDFS changes another system.
+    #[doc(hidden)]
+    fn discards_rows(&self) -> bool {
+        false
+    }
+
     /// Returns the key of the metadata column whose time is the progress of a shared source.
     fn progress_metadata(&self) -> Option<&'static str> {
         None

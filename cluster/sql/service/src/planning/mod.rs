@@ -40,7 +40,7 @@ pub(crate) use self::replanning::{ReplanInputs, Replanner};
 use self::settings::{
     default_parallelism, reset_default_parallelism, reset_restored, reset_script_state,
 };
-pub(crate) use self::views::{SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
+pub(crate) use self::views::{RESTORED_VARIABLE, SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 use self::views::{connect_moved_view, connect_sink};
 use crate::events::Stop;
 use crate::inference::FileInference;

@@ -18,6 +18,10 @@ pub(crate) const TICKED_VARIABLE: &str = "view on the timeline";
 /// The variable that marks the job of a view as that of a sink. Its value is the sink's relation, as JSON.
 pub(crate) const SINK_VARIABLE: &str = "relation of the sink";
 
+/// The variable that marks the job of a sink whose target may have rows from after the backup that it was
+/// restored from.
+pub(crate) const RESTORED_VARIABLE: &str = "restored from a backup";
+
 /// Changes the job of a view that release 0.2 has built, if that has moved to the timeline.
 pub(super) fn connect_moved_view(
     request: &ExecuteRequest,

@@ -38,6 +38,14 @@ pub struct Outbox {
 }
 
 impl Outbox {
+    /// Returns whether its job is refused if it returns to a checkpoint before the last one that was published,
+    /// also in a cluster that is restored from a backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuses_rollback(&self) -> bool {
+        self.target.is_shared() && !self.accepts_duplicates
+    }
+
     /// Creates the outbox of a sink with these options.
     ///
     /// # Errors
