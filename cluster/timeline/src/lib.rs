@@ -21,6 +21,7 @@ mod files;
 mod follow;
 mod history;
 mod keyed;
+mod lead;
 mod log;
 mod maintenance;
 mod mirrors;

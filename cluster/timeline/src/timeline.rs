@@ -129,6 +129,12 @@ impl Timeline {
             maintenance: Notify::new(),
             stopped: stopped.child_token(),
         });
+        if let Some(lead) = timeline.lead() {
+            tracing::warn!(
+                seconds = lead.as_secs(),
+                "the timeline is ahead of this master's clock"
+            );
+        }
         timeline.spawn(Arc::clone(&timeline).commit_all(queue, next_record, unsummarized));
         timeline.spawn(Arc::clone(&timeline).tick());
         timeline.spawn(Arc::clone(&timeline).maintain());

@@ -81,6 +81,7 @@ impl Driver {
             notices: self.runner.workers.notices_client(worker),
             results: self.run.results.clone(),
             lost: CancellationToken::new(),
+            clock: Arc::clone(&self.runner.node.clock),
         };
         self.losses.insert(worker.clone(), channel.lost.clone());
         let (sender, commands) = mpsc::unbounded_channel();

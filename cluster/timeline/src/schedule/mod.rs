@@ -117,6 +117,8 @@ struct View {
     is_down: bool,
     is_restless: bool,
     wants_checkpoint: bool,
+    /// Whether it has a time predicate, and existed before the clock was set back.
+    has_passed_the_clock: bool,
     subscribers: usize,
 }
 
@@ -140,13 +142,15 @@ pub(crate) struct Schedule {
     relations: BTreeMap<RelationId, Relation>,
     demands: BTreeMap<DemandId, Demand>,
     next_id: u64,
+    /// Whether the last timestamp was ahead of the clock when it was issued.
+    is_ahead: bool,
 }
 
 impl Schedule {
     /// Creates the schedule of a leader whose first record has this timestamp.
     pub(crate) fn new(opened: Timestamp) -> Self {
         let (relations, demands) = (BTreeMap::new(), BTreeMap::new());
-        Self { issued: opened, writing: None, relations, demands, next_id: 0 }
+        Self { issued: opened, writing: None, relations, demands, next_id: 0, is_ahead: false }
     }
 
     /// Returns the timestamp up to which all tables are complete.
@@ -160,8 +164,19 @@ impl Schedule {
     }
 
     fn issue(&mut self, wall_ms: TimestampMs) -> Timestamp {
+        let is_ahead = self.issued.lead(wall_ms).is_some();
+        if std::mem::replace(&mut self.is_ahead, is_ahead) != is_ahead {
+            for view in self.relations.values_mut().filter_map(|relation| relation.view.as_mut()) {
+                view.has_passed_the_clock = is_ahead && view.shape.uses_clock;
+            }
+        }
         self.issued = Timestamp::from_ms(wall_ms).max(Timestamp(self.issued.0 + 1));
         self.issued
+    }
+
+    /// Returns whether a view with a time predicate may have had ticks before the clock was set back.
+    pub(crate) fn has_passed_the_clock(&self, id: RelationId) -> bool {
+        self.view(id).is_some_and(|view| view.has_passed_the_clock)
     }
 
     /// Returns the timestamp of the next record. One record is written at a time.
@@ -227,6 +242,7 @@ impl Schedule {
             is_down: false,
             is_restless: false,
             wants_checkpoint: false,
+            has_passed_the_clock: false,
             subscribers: 0,
         });
     }

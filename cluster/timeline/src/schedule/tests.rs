@@ -147,3 +147,20 @@ fn a_view_with_a_time_predicate_does_not_go_back_before_its_leader() {
     scene.view(input, 10, true);
     assert_eq!(scene.poll(1), []);
 }
+
+#[test]
+fn only_time_predicates_from_before_the_clock_was_set_back_have_passed_it() {
+    let mut scene = Scene::new();
+    let (timed, plain) = (scene.view(scene.table, 10, true), scene.view(scene.table, 10, false));
+    scene.now_ms = 90_000;
+    let ahead = scene.write();
+    scene.now_ms = 5;
+    assert!(scene.write() > ahead);
+    let later = scene.view(scene.table, 10, true);
+    scene.write();
+    let passed = [timed, plain, later].map(|view| scene.schedule.has_passed_the_clock(view));
+    assert_eq!(passed, [true, false, false]);
+    scene.now_ms = 90_000;
+    scene.write();
+    assert!(!scene.schedule.has_passed_the_clock(timed));
+}

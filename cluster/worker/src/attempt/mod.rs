@@ -268,11 +268,11 @@ impl Attempt {
     }
 
     /// Has the local sources emit a barrier, unless they already have. A view's barrier has a tick.
-    pub(crate) fn trigger(&self, trigger: Trigger, tick: Option<Timestamp>) {
+    pub(crate) fn trigger(&self, trigger: Trigger, tick: Option<Timestamp>, time_ms: Option<i64>) {
         if self.last_epoch.fetch_max(trigger.epoch.0, SeqCst) >= trigger.epoch.0 {
             return;
         }
-        self.sources.checkpoint_triggered(trigger.epoch, tick);
+        self.sources.checkpoint_triggered_at(trigger.epoch, tick, time_ms);
         // The reporter comes first: it counts finished tasks as having passed the barrier.
         let _ = self.reporter_events.send(ReporterEvent::Trigger(trigger));
         for commands in self.commands.values() {

@@ -87,7 +87,11 @@ impl worker_server::Worker for Worker {
             committed: Epoch(request.committed),
             is_full: request.full,
         };
-        self.commanded(request.attempt.as_ref())?.trigger(trigger, request.tick.map(Timestamp));
+        self.commanded(request.attempt.as_ref())?.trigger(
+            trigger,
+            request.tick.map(Timestamp),
+            request.time_ms,
+        );
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }
 

@@ -44,6 +44,15 @@ impl Timestamp {
         (self.0 / 1000) as TimestampMs
     }
 
+    /// Returns how far it is ahead of a clock, unless that is within the usual skew between nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lead(self, now: TimestampMs) -> Option<std::time::Duration> {
+        const TOLERANCE_MS: u64 = 2000;
+        let lead_ms = u64::try_from(self.ms().saturating_sub(now)).ok()?;
+        (lead_ms > TOLERANCE_MS).then(|| std::time::Duration::from_millis(lead_ms))
+    }
+
     /// Returns the timestamp before it.
     pub fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))

@@ -87,3 +87,34 @@ async fn a_wall_clock_that_is_set_by_hours_disturbs_nobody() {
     beside.stop().await;
     testbed.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_predicates_follow_a_clock_that_is_set_back_and_readers_are_warned() {
+    let clock = Arc::new(ClockThatIsSet::default());
+    let testbed = Testbed::with(|config| config.clock = Arc::clone(&clock) as _).await;
+    let run = async |text: &str| {
+        let answer = testbed.run(ExecuteRequest { session: "s".to_owned(), ..script(text) }).await;
+        assert!(answer.failed.is_none(), "{text}: {answer:?}");
+        answer
+    };
+    run("CREATE TABLE logins (id INT, seen TIMESTAMP_LTZ(3)); ALTER TABLE logins SET HISTORY = INTERVAL '2' DAY;
+        CREATE MATERIALIZED VIEW recent AS SELECT SUM(id) AS total FROM logins
+        WHERE seen > NOW() - INTERVAL '30' MINUTE;
+        INSERT INTO logins VALUES (100, NOW())")
+    .await;
+    clock.ahead_ms.store(24 * HOUR_MS, Ordering::Relaxed);
+    run("INSERT INTO logins VALUES (0, NULL); FLUSH").await;
+    clock.ahead_ms.store(0, Ordering::Relaxed);
+
+    run("INSERT INTO logins VALUES (23, NOW())").await;
+    let answer = run("SELECT * FROM recent").await;
+    assert!(answer.rows().contains("| 23 "), "{}", answer.rows());
+    assert!(answer.warnings.concat().contains("the clock has been set back"), "{answer:?}");
+    let answer = run("SELECT * FROM logins AS OF NOW()").await;
+    assert!(answer.warnings.concat().contains("ahead of the clock"), "{answer:?}");
+
+    run("REFRESH MATERIALIZED VIEW recent").await;
+    let answer = run("SELECT * FROM recent").await;
+    assert!(answer.rows().contains("| 123 ") && answer.warnings.is_empty(), "{answer:?}");
+    testbed.stop().await;
+}

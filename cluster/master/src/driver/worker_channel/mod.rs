@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rainstorm_base::time::ClockRef;
 use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
@@ -65,6 +66,7 @@ pub(crate) struct WorkerChannel {
     pub(crate) results: Option<mpsc::Sender<Bytes>>,
     /// Cancelled when the worker is lost, after which no reply is awaited.
     pub(crate) lost: CancellationToken,
+    pub(crate) clock: ClockRef,
 }
 
 impl WorkerChannel {
@@ -189,12 +191,14 @@ impl WorkerChannel {
     async fn trigger(&mut self, trigger: Trigger, tick: Option<Timestamp>) -> Result<(), Status> {
         let Trigger { epoch, committed, is_full: full } = trigger;
         let attempt = Some(self.wire_attempt());
+        let now = self.clock.now_ms();
         let request = TriggerCheckpointRequest {
             attempt,
             epoch: epoch.0,
             committed: committed.0,
             full,
             tick: tick.map(|tick| tick.0),
+            time_ms: tick.and_then(|tick| tick.lead(now)).map(|_| now),
         };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
     }

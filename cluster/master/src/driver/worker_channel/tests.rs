@@ -37,6 +37,7 @@ impl Test {
             notices: Ok(NoticesClient::new(with_deadlines(endpoint.connect_lazy()))),
             results: Some(results),
             lost: lost.clone(),
+            clock: Arc::new(rainstorm_base::time::SystemClock),
         };
         let (commands, receiver) = mpsc::unbounded_channel();
         let ended = tokio::spawn(channel.run(receiver));

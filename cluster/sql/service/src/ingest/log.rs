@@ -218,7 +218,7 @@ impl Log {
         let first = timeline.latest(&settings.url)?.changes.first().map(|change| change.at.ms());
         let age_ms = FLUSH_AGE.min(settings.retention).as_millis() as i64;
         let is_old =
-            first.is_some_and(|first| self.shared.context.clock.now_ms() - first >= age_ms);
+            first.is_some_and(|first| (self.shared.context.clock.now_ms() - first).abs() >= age_ms);
         let is_due = is_old || lock(&self.sizes).needs_flush();
         let flushed =
             if is_due { self.flush(&timeline, settings.size_limit).await } else { Ok(()) };

@@ -242,7 +242,7 @@ impl Chain {
     /// Sets the time of the links that follow ticks. Until then they see 1970, so they keep every row
     /// for the first [`Step::Tick`].
     pub(crate) fn set_tick(&mut self, time: TimestampMs) {
-        self.tick = self.tick.max(time);
+        self.tick = time;
     }
 
     /// Returns the meter of each operator.

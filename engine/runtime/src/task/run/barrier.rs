@@ -33,8 +33,8 @@ impl Running {
 
     /// Gives the time predicates the time of the newest tick.
     pub(super) fn note_tick(&mut self) {
-        if let Some(tick) = self.ticks.as_ref().and_then(|ticks| ticks.borrow().tick) {
-            self.chain.set_tick(tick.ms());
+        if let Some(time) = self.ticks.as_ref().and_then(|ticks| ticks.borrow().time_ms) {
+            self.chain.set_tick(time);
         }
     }
 

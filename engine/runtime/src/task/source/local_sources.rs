@@ -93,9 +93,22 @@ impl LocalSources {
     /// Records the tick of a checkpoint. It must be called before the tasks get the command.
     #[doc(hidden)]
     pub fn checkpoint_triggered(&self, epoch: Epoch, tick: Option<Timestamp>) {
+        self.checkpoint_triggered_at(epoch, tick, None);
+    }
+
+    /// Like [`checkpoint_triggered`](Self::checkpoint_triggered). Time predicates see `time_ms` instead of the
+    /// time of the tick, if it is given.
+    #[doc(hidden)]
+    pub fn checkpoint_triggered_at(
+        &self,
+        epoch: Epoch,
+        tick: Option<Timestamp>,
+        time_ms: Option<i64>,
+    ) {
+        let time_ms = time_ms.or(tick.map(Timestamp::ms));
         self.triggered.send_modify(|newest| {
             if epoch > newest.epoch {
-                *newest = Triggered { epoch, tick };
+                *newest = Triggered { epoch, tick, time_ms };
             }
         });
     }

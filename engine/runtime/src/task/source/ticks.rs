@@ -11,6 +11,8 @@ use tokio::sync::watch;
 pub(crate) struct Triggered {
     pub(crate) epoch: Epoch,
     pub(crate) tick: Option<Timestamp>,
+    /// The time that time predicates see at that tick.
+    pub(crate) time_ms: Option<i64>,
 }
 
 /// The progress of a ticked source.
