@@ -90,7 +90,7 @@ pub mod write;
 pub use explain::annotated_graph;
 pub use planner::Planner;
 #[doc(hidden)]
-pub use privileges::{Accounts, Needs};
+pub use privileges::{Accounts, Audience, Needs};
 #[doc(hidden)]
 pub use stored::{CatalogFiles, StoredCatalog};
 // Linking the engine registers the built-in connectors and formats.

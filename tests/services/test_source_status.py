@@ -170,3 +170,14 @@ def test_a_named_slot_serves_one_view_and_its_rebuilds(rainstorm, postgres, port
     rainstorm.sql("ALTER MATERIALIZED VIEW v SUSPEND")
     taken = rainstorm.attempt("sql", "-c", "CREATE MATERIALIZED VIEW w AS SELECT * FROM items")
     assert "takes over replication slot 'mine'" in taken.stderr
+
+
+def test_a_new_leader_follows_a_source_without_a_statement(rainstorm, postgres):
+    postgres.sql("CREATE TABLE items (id int PRIMARY KEY)")
+    rainstorm.start_cluster()
+    rainstorm.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
+    active = "SELECT active FROM pg_replication_slots"
+    rainstorm.kill_node("m1")
+    wait_until("the slot is idle", lambda: postgres.sql(active) == [(False,)])
+    rainstorm.start_node("m1")
+    wait_until("the slot is read", lambda: postgres.sql(active) == [(True,)])

@@ -6,6 +6,7 @@ use arrow::array::RecordBatch;
 use bytes::BufMut as _;
 use futures::{FutureExt as _, TryFutureExt as _};
 use pgwire::messages::data::{FieldDescription, RowDescription};
+use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::{Columns, Execution, Output};
 use rainstorm_sql_service::sql_state;
@@ -25,6 +26,8 @@ pub(super) struct Cursor {
     pub(super) verb: &'static str,
     /// Rows that have arrived and have not been sent.
     unsent: Option<RecordBatch>,
+    /// Its query, if each FETCH must check the privileges: the rows may have arrived before a REVOKE.
+    pub(super) query: Option<(StatementText, Vec<Value>)>,
 }
 
 /// How a statement begins its answer.
@@ -39,7 +42,8 @@ impl Cursor {
         while let Some(output) = execution.next().await? {
             match output {
                 Output::Columns(columns) => {
-                    let cursor = Self { execution, columns, verb: "SELECT", unsent: None };
+                    let cursor =
+                        Self { execution, columns, verb: "SELECT", unsent: None, query: None };
                     return Ok(Opened::Rows(Box::new(cursor)));
                 }
                 Output::Warning(warning) => {

@@ -168,6 +168,11 @@ impl Rights<'_> {
             self.check_privilege(table, Privilege::Update)?;
             self.check_privilege(table, Privilege::Select)?;
         }
+        let may_read =
+            self.check_relation(table, |name| self.holder.check(name, Privilege::Select));
+        if may_read.is_err() && !matches!(verb, Verb::Insert(..)) {
+            self.needs.note_hidden_read();
+        }
         if !returning.is_empty() {
             self.check_privilege(table, Privilege::Select)?;
         }
@@ -260,7 +265,14 @@ impl Rights<'_> {
                 let original =
                     self.session.table(&name.value).and_then(|it| catalog.original_of(it));
                 self.check_owns(name)?;
-                original.map_or(Ok(()), |it| self.check_owner(Namespace::Relation, &it.name))
+                original.map_or(Ok(()), |it| self.check_owner(Namespace::Relation, &it.name))?;
+                if matches!(command, PipelineCommand::Diff(_)) {
+                    let original = original.map(|view| Ident::with_span(name.span, &view.name));
+                    for view in original.iter().chain([name]) {
+                        self.check_privilege(view, Privilege::Select)?;
+                    }
+                }
+                Ok(())
             }
             PipelineCommand::Configure(view, _)
             | PipelineCommand::SuspendSink(view, _)

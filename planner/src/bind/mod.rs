@@ -5,6 +5,7 @@
 
 mod aggregates;
 mod as_of;
+mod barrier;
 mod casts;
 mod changelog;
 mod dates;
@@ -321,7 +322,8 @@ impl<'a> Binder<'a> {
             return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, span, message)));
         }
         self.open_views.borrow_mut().push(name);
-        let plan = self.view_plan(view);
+        let plan =
+            barrier::with_barrier(view, &self.context.session.settings, || self.view_plan(view));
         self.open_views.borrow_mut().pop();
         Ok(Arc::new(PlannedRelation::new(plan?)))
     }
@@ -397,6 +399,7 @@ impl ContextProvider for Binder<'_> {
                 let Some(table) = crate::infer::registered(name.table()) else {
                     return plan_err!("there is no table or view '{name}'");
                 };
+                privileges::note_hidden_read();
                 if table.table_catalog().is_some() {
                     privileges::check_external(sqlparser::tokenizer::Span::empty())
                         .map_err(fail)?;

@@ -26,7 +26,7 @@ pub(crate) struct Mention {
 }
 
 impl Mention {
-    fn of(namespace: Namespace, name: &str) -> Self {
+    pub(crate) fn of(namespace: Namespace, name: &str) -> Self {
         Self { namespace, name: name.to_owned(), must_be_exact: false }
     }
 

@@ -25,7 +25,7 @@ use crate::script::Step;
 use crate::session::Session;
 use crate::settings::{Settings, TimelineUse};
 use crate::statement::{CreateMode, CreateTable, CreateView, Statement};
-use crate::{infer, query};
+use crate::{infer, privileges, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
 /// How many hexadecimal digits tell a view from others of its name.
@@ -63,8 +63,13 @@ impl Definer<'_> {
         infer::take_external();
         let recording = session.recording();
         let context = self.context(&recording);
+        let hidden_reads = privileges::hidden_reads();
         let (resolved, labels) = resolve_result(context, &query)?;
         let schema = query::labelled(&*query::query_schema(context, &resolved)?, &labels);
+        if privileges::hidden_reads() > hidden_reads {
+            // Its jobs are planned without its owner.
+            Settings::add_view_barriers(&mut record.settings);
+        }
         record.followed = followed(&recording.catalog.inherited_in_use(), &session.settings)?;
 
         let mut definitions = session.recording().catalog.inherited().catalog().cloned();

@@ -24,6 +24,9 @@ use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;
 
+/// The alias of a view below which no predicate moves that can fail.
+pub(crate) const SECURITY_BARRIER: &str = "security barrier";
+
 /// Returns the capabilities of a table's connector.
 ///
 /// # Errors

@@ -3,6 +3,8 @@
 //! The text may be invalid, and a password may be in a comment, so this matches patterns and does
 //! not parse. Where the end of a value is in doubt, too much is masked.
 
+mod urls;
+
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -14,6 +16,8 @@ use regex::Regex;
 
 use crate::error::SqlError;
 use crate::parse::flatten;
+
+pub(crate) use self::urls::{is_url_key, without_url_path};
 
 /// A key that contains one of these is secret, even if it is misspelled or nothing declares it.
 const SECRET_WORDS: [&str; 5] = ["passw", "pasw", "jaas", "secret", "token"];
@@ -53,7 +57,6 @@ static AFTER_PASSWORD: LazyLock<Regex> =
 /// What follows the closing quote of a value.
 static AFTER_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:[,)]|--|/\*|$)"));
 static AFTER_STATEMENT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:;|--|/\*|$)"));
-static URL_PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(r"://[^/:@\s]*:(\S+)@"));
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{[\w.-]+\}"));
 /// A JAAS configuration, without references, that has a user name and an empty password.
 static JAAS_WITHOUT_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
@@ -125,11 +128,10 @@ impl<'a> Passwords<'a> {
                 let value = value_at(text, next, &AFTER_VALUE);
                 next = value.end;
                 found.push(value);
-            } else if key.ends_with("url") {
+            } else if is_url_key(key) {
                 let value = value_at(text, next, &AFTER_VALUE);
-                let urls = URL_PASSWORD.captures_iter(&text[value.clone()]);
-                let passwords = urls.filter_map(|url| url.get(1));
-                found.extend(passwords.map(|it| value.start + it.start()..value.start + it.end()));
+                let parts = urls::credentials(&text[value.clone()]);
+                found.extend(parts.map(|part| value.start + part.start..value.start + part.end));
             }
         }
         found

@@ -85,3 +85,14 @@ fn escapes_and_nested_comments_hide_no_password() {
         assert!(!masked(text).contains("hunter2"), "{text}");
     }
 }
+
+#[test]
+fn tokens_in_urls_are_masked() {
+    let options = "('url' = 'https://host/hook?id=7&access_token=abc&sig=d%2F', 'a' = 'b')";
+    let masked = Passwords::find(options).masked();
+    assert_eq!(
+        masked,
+        "('url' = 'https://host/hook?id=7&access_token=******&sig=******', 'a' = 'b')"
+    );
+    assert_eq!(super::without_url_path(&masked), "('url' = 'https://host/******', 'a' = 'b')");
+}

@@ -31,6 +31,9 @@ impl ScriptPlanner<'_> {
             let qualified = [schema, short].map(identifier_sql).join(".");
             sql = sql.replacen(&identifier_sql(relation.name()), &qualified, 1);
         }
+        if self.holder().is_some_and(|user| !user.owns(Namespace::Relation, relation.name())) {
+            sql = crate::passwords::without_url_path(&sql);
+        }
         self.push(Step::Rows(text_rows(["sql"], [[Passwords::find(&sql).masked()]])));
         Ok(())
     }

@@ -9,8 +9,8 @@ use sqlparser::tokenizer::Span;
 
 use super::{Accounts, Checked, denied};
 use crate::catalog::{
-    Access, Catalog, EVERYONE, Namespace, PUBLIC, Privilege, Relation, RelationKind, in_syntax,
-    system_tables,
+    Access, Catalog, EVERYONE, Mention, Namespace, PUBLIC, Privilege, Relation, RelationKind,
+    in_syntax, system_tables,
 };
 use crate::parse::parse_script_in;
 use crate::statement::{ParsedStatement, Statement};
@@ -181,21 +181,20 @@ impl Holder {
         })
     }
 
+    /// Returns whether the query of a view names a path, or a table of an external catalog.
+    pub(super) fn reads_beyond_catalog(&self, view: &str) -> bool {
+        let catalog = self.catalog.shared();
+        let is_outside = |mention: &Mention| {
+            mention.name.contains(['/', '.']) && mention.find(catalog).is_none()
+        };
+        let mentions = catalog.exact_relation(view).map(mentions_of).unwrap_or_default();
+        mentions.iter().filter(|mention| mention.namespace == Namespace::Relation).any(is_outside)
+    }
+
     /// Returns the exact names of what a view reads itself, or in the functions that it calls.
     fn inputs_of(&self, relation: &Relation) -> Vec<String> {
         let layers = [&self.catalog, self.catalog.shared(), system_tables()];
-        let mut mentions = match relation.kind() {
-            RelationKind::Table(_) => Vec::new(),
-            RelationKind::View(view) => in_syntax(&*view.query),
-            RelationKind::MaterializedView(view) => {
-                match parse_script_in(&view.query, view.is_postgres()).unwrap_or_default().pop() {
-                    Some(ParsedStatement { statement: Statement::Query(query), .. }) => {
-                        in_syntax(&*query)
-                    }
-                    _ => return view.record.relations,
-                }
-            }
-        };
+        let mut mentions = mentions_of(relation);
         let functions =
             mentions.extract_if(.., |it| it.namespace == Namespace::Function).collect::<Vec<_>>();
         for (function, layer) in functions.iter().flat_map(|it| layers.map(|layer| (it, layer))) {
@@ -215,6 +214,27 @@ impl Holder {
     pub(crate) fn lacking(&self, predicate: &str) -> crate::error::SqlError {
         let kind = if self.identity.contains(':') { "user" } else { "role" };
         denied(Span::empty(), &format!("{kind} '{}' {predicate}", self.name()))
+    }
+}
+
+/// Returns the names in the query of a view.
+fn mentions_of(relation: &Relation) -> Vec<Mention> {
+    match relation.kind() {
+        RelationKind::Table(_) => Vec::new(),
+        RelationKind::View(view) => in_syntax(&*view.query),
+        RelationKind::MaterializedView(view) => {
+            match parse_script_in(&view.query, view.is_postgres()).unwrap_or_default().pop() {
+                Some(ParsedStatement { statement: Statement::Query(query), .. }) => {
+                    in_syntax(&*query)
+                }
+                _ => view
+                    .record
+                    .relations
+                    .iter()
+                    .map(|name| Mention::of(Namespace::Relation, name))
+                    .collect(),
+            }
+        }
     }
 }
 

@@ -3,8 +3,10 @@
 //! - `accounts`, `holder`: the users, and the privileges that each has
 //! - `reading`: the tables that a query reads, which are checked while it is planned
 //! - `needs`: the privileges that are checked again later
+//! - `audience`: what messages may tell a user
 
 mod accounts;
+mod audience;
 mod holder;
 mod needs;
 mod reading;
@@ -12,10 +14,12 @@ mod reading;
 use sqlparser::tokenizer::Span;
 
 pub use self::accounts::Accounts;
+pub use self::audience::Audience;
 pub(crate) use self::holder::{Holder, roles_of};
 pub use self::needs::Needs;
 pub(crate) use self::reading::{
-    as_owner_of, as_user, check_call, check_external, check_read, is_visible, unrestricted,
+    as_owner_of, as_user, check_call, check_external, check_read, hidden_reads, is_for_user,
+    is_visible, note_hidden_read, unrestricted,
 };
 use crate::error::{SqlError, SqlErrorCode};
 

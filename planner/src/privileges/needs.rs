@@ -2,6 +2,7 @@
 //! its plan is used for another statement.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
@@ -13,7 +14,11 @@ use crate::error::SqlError;
 /// Privileges on tables and views of the shared catalog, each with the id and the name of its object.
 /// Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Needs(Arc<Mutex<BTreeSet<(u64, String, Privilege)>>>);
+pub struct Needs {
+    privileges: Arc<Mutex<BTreeSet<(u64, String, Privilege)>>>,
+    /// How often the script reads a table that its user may not read, as it can through a view.
+    hidden_reads: Arc<AtomicUsize>,
+}
 
 impl Needs {
     /// Adds a privilege on the table or view with exactly this name, if others share that object.
@@ -21,13 +26,24 @@ impl Needs {
         let is_own =
             catalog.inherited().catalog().is_some() && catalog.exact_relation(name).is_some();
         let id = catalog.shared().id(Namespace::Relation, name).filter(|_| !is_own);
-        lock(&self.0).extend(id.map(|id| (id, name.to_owned(), privilege)));
+        lock(&self.privileges).extend(id.map(|id| (id, name.to_owned(), privilege)));
+    }
+
+    pub(crate) fn note_hidden_read(&self) {
+        self.hidden_reads.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how often the script reads a table that its user may not read. Errors may quote such rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hidden_reads(&self) -> usize {
+        self.hidden_reads.load(Ordering::Relaxed)
     }
 
     /// Returns whether it has none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        lock(&self.0).is_empty()
+        lock(&self.privileges).is_empty()
     }
 
     /// Checks that a user has them now. An object that no longer exists needs none.
@@ -41,7 +57,7 @@ impl Needs {
         accounts: &Accounts,
     ) -> Result<(), SqlError> {
         let Some(holder) = Holder::of(identity, catalog, accounts) else { return Ok(()) };
-        lock(&self.0).iter().try_for_each(|(id, name, privilege)| {
+        lock(&self.privileges).iter().try_for_each(|(id, name, privilege)| {
             let renamed =
                 || catalog.ordered_relations().find(|it| it.0 == *id).map(|it| it.1.name());
             let is_same = catalog.id(Namespace::Relation, name) == Some(*id);

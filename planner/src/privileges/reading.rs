@@ -27,6 +27,8 @@ struct Reading {
     reader: Option<Rc<Holder>>,
     needs: Needs,
     catalog: Rc<Catalog>,
+    /// Whether the user gets the rows or the errors of what is planned.
+    is_for_user: bool,
 }
 
 /// Restores the earlier reader when it is dropped.
@@ -45,7 +47,13 @@ impl Drop for ReadScope {
 pub(crate) fn as_user(user: Option<&Holder>, catalog: &Catalog, needs: &Needs) -> ReadScope {
     let reading = READING.replace(user.filter(|it| it.role == Role::None).map(|user| {
         let (user, catalog) = (Rc::new(user.clone()), Rc::new(catalog.clone()));
-        Reading { reader: Some(Rc::clone(&user)), user, needs: needs.clone(), catalog }
+        Reading {
+            reader: Some(Rc::clone(&user)),
+            user,
+            needs: needs.clone(),
+            catalog,
+            is_for_user: true,
+        }
     }));
     ReadScope(
         reading,
@@ -85,6 +93,11 @@ pub(crate) fn as_owner_of(view: &ViewDefinition) -> ReadScope {
 pub(crate) fn unrestricted() -> ReadScope {
     let scope = with_reader(true, |_| None);
     CALLER.set(None);
+    READING.with_borrow_mut(|reading| {
+        if let Some(reading) = reading {
+            reading.is_for_user = false;
+        }
+    });
     scope
 }
 
@@ -104,17 +117,41 @@ pub(crate) fn check_call(function: &FunctionDefinition) -> Checked {
 /// Checks that a table or view may be read.
 pub(crate) fn check_read(relation: &Relation) -> Checked {
     READING.with_borrow(|reading| {
-        let Some(Reading { user, reader: Some(reader), needs, catalog }) = reading else {
+        let Some(Reading { user, reader, needs, catalog, is_for_user }) = reading else {
             return Ok(());
         };
         if relation.is_temporary() {
             return Ok(());
         }
-        if Rc::ptr_eq(user, reader) {
+        if reader.as_ref().is_some_and(|reader| Rc::ptr_eq(user, reader)) {
             needs.add(catalog, relation.name(), Privilege::Select);
+        } else if *is_for_user && user.check(relation.name(), Privilege::Select).is_err() {
+            needs.note_hidden_read();
         }
+        let Some(reader) = reader else { return Ok(()) };
         reader.check(relation.name(), Privilege::Select)
     })
+}
+
+/// Notes that a view reads a table outside the catalog, on which nothing can be granted.
+pub(crate) fn note_hidden_read() {
+    READING.with_borrow(|reading| {
+        reading
+            .iter()
+            .filter(|reading| reading.is_for_user)
+            .for_each(|reading| reading.needs.note_hidden_read());
+    });
+}
+
+/// Returns how often the script has read a table that its user may not read.
+pub(crate) fn hidden_reads() -> usize {
+    READING
+        .with_borrow(|reading| reading.as_ref().map_or(0, |reading| reading.needs.hidden_reads()))
+}
+
+/// Returns `false` while a restricted user's checks are [lifted](unrestricted).
+pub(crate) fn is_for_user() -> bool {
+    READING.with_borrow(|reading| reading.as_ref().is_none_or(|reading| reading.is_for_user))
 }
 
 /// Checks that a table of an external catalog may be named.

@@ -18,6 +18,16 @@ const POLL_MIN: Duration = Duration::from_millis(100);
 const POLL_MAX: Duration = Duration::from_secs(10);
 
 impl Settings {
+    /// Returns whether every plain view is a security barrier.
+    pub(crate) fn has_view_barriers(&self) -> bool {
+        self.value(super::keys::VIEW_BARRIERS).eq_ignore_ascii_case("true")
+    }
+
+    /// Makes every plain view a security barrier in the settings of a materialized view.
+    pub(crate) fn add_view_barriers(settings: &mut BTreeMap<String, String>) {
+        settings.insert(super::keys::VIEW_BARRIERS.to_owned(), "true".to_owned());
+    }
+
     /// Sets the number of tasks per operator.
     pub(crate) fn choose_parallelism(&mut self, tasks: u64) -> Result<(), InvalidSetting> {
         self.is_parallelism_implied = false;

@@ -16,7 +16,7 @@ use self::path::wrong_scheme;
 pub(crate) use self::path::{absolute_url, is_relative};
 use crate::catalog::{TableDefinition, is_attribute};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::passwords::is_secret_key;
+use crate::passwords::{is_secret_key, is_url_key};
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, TableOption};
 
@@ -134,7 +134,10 @@ fn check_not_internal(options: &[TableOption]) -> Result<(), SqlErrors> {
 
 /// Rejects a definition that was copied from output in which its password was masked.
 pub(crate) fn check_unmasked(options: &[TableOption]) -> Result<(), SqlErrors> {
-    let is_masked = |it: &&TableOption| it.value == MASK && is_secret_key(&it.key);
+    let is_masked = |option: &&TableOption| {
+        option.value == MASK && is_secret_key(&option.key)
+            || option.value.contains(MASK) && is_url_key(&option.key)
+    };
     let Some(option) = options.iter().find(is_masked) else { return Ok(()) };
     let message = format!("the value of option '{}' is masked", option.key);
     let error = SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message);

@@ -242,6 +242,9 @@ impl Client {
                     .check(wanted.or(*count))?;
                 // The cursor is dropped if it fails or is cancelled, because rows may be lost.
                 let mut entry = self.cursors.remove(name).ok_or_else(|| no_cursor(name))?;
+                if let Some((query, values)) = &entry.0.query {
+                    self.session.check_privileges(query, values).await?;
+                }
                 let rows = entry.0.send(formats, wanted.or(*count), &mut self.out).await?;
                 self.cursors.insert(name.clone(), entry);
                 *count = count.map(|count| count - rows);
@@ -326,7 +329,10 @@ impl Client {
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
         }
         let execution = self.execute(query, values).await?;
-        let cursor = self.rows_of(execution).await?;
+        let mut cursor = self.rows_of(execution).await?;
+        if cursor.columns.is_bounded && self.session.is_restricted().await? {
+            cursor.query = Some((query.clone(), values.to_vec()));
+        }
         self.cursors.insert(name.to_owned(), (cursor, is_held || !self.is_in_transaction()));
         Ok(())
     }

@@ -21,6 +21,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 
 use crate::events::{Events, Stop, rows_started, send, send_rows};
+use crate::quoting::Quoting;
 use crate::show::analyze::show_plan;
 use crate::statements::{LISTING_DELAY, Listing, Statements};
 
@@ -43,6 +44,7 @@ pub(crate) struct BatchStep<'a> {
     pub(crate) user: Option<&'a User>,
     /// The zone in which the client shows instants.
     pub(crate) zone: Zone,
+    pub(crate) quoting: Quoting,
 }
 
 /// Runs batch queries. The engine gives each one its own threads.
@@ -66,13 +68,16 @@ impl BatchQueries {
             name,
             user,
             zone,
+            quoting,
         } = step;
         let _permit = self.statements.queries.admit(user)?;
         let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
         let rows_out = AtomicU64::new(0);
         let answer = async {
             if !analyzed {
-                return self.send_result(query, connectors, zone, &memory, &rows_out, events).await;
+                return self
+                    .send_result(query, connectors, (zone, quoting), &memory, &rows_out, events)
+                    .await;
             }
             let text = batch_query::analyze(query, connectors, &memory).await;
             show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
@@ -89,7 +94,7 @@ impl BatchQueries {
         &self,
         query: &BatchQuery,
         connectors: &ConnectorContext,
-        zone: Zone,
+        (zone, quoting): (Zone, Quoting),
         memory: &Arc<MemoryBudget>,
         rows_out: &AtomicU64,
         events: &Events,
@@ -106,7 +111,7 @@ impl BatchQueries {
         loop {
             let batch = rows.try_next().await;
             // A warning comes first, because it may explain an error.
-            send_warnings(&notes, matches!(batch, Ok(None)), events).await?;
+            send_warnings(&notes, matches!(batch, Ok(None)), quoting, events).await?;
             let Some(batch) = batch.map_err(Error::of_query)? else { break };
             send_rows(events, &batch).await?;
             rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
@@ -126,11 +131,12 @@ impl BatchQueries {
 async fn send_warnings(
     notes: &Mutex<InputNotes>,
     is_finished: bool,
+    quoting: Quoting,
     events: &Events,
 ) -> Result<(), Stop> {
     let warnings = lock(notes).take_warnings(is_finished);
     for warning in warnings {
-        send(events, Event::Warning(warning)).await?;
+        send(events, Event::Warning(quoting.warning(warning))).await?;
     }
     Ok(())
 }

@@ -45,6 +45,7 @@ mod own_thread;
 mod planning;
 #[doc(hidden)]
 pub mod planning_threads;
+mod quoting;
 mod rescale;
 mod script;
 mod secrets;

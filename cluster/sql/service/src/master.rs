@@ -95,8 +95,9 @@ impl Master {
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
-    /// ended. It also starts to maintain the logs of `http` tables, and finishes interrupted purges.
+    /// ended. It also follows the sources, maintains the logs of `http` tables, and finishes interrupted purges.
     pub fn resume_submitted(&self) {
+        self.scripts.reconcile_views();
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();

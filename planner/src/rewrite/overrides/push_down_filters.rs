@@ -20,7 +20,7 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use rainstorm_core::semantics::SemanticsVersion;
 
 use crate::infer::{FILTERS_ABOVE_STATE, choose};
-use crate::inspect::Lineage;
+use crate::inspect::{Lineage, SECURITY_BARRIER};
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::rewrite::{Inlined, can_fail};
 
@@ -55,24 +55,31 @@ impl OptimizerRule for PushDownFilters {
         if is_about_no_column_of_groups(&plan) || stays_above_state(&plan) {
             return Ok(Transformed::no(plan));
         }
-        let (plan, costly) = without_costly_conditions(plan);
+        let (plan, held) = without_held_conditions(plan);
         let (plan, mut random) = Nondeterministic::taken_off(plan);
-        random.above.extend(costly);
+        random.above.extend(held);
         self.rule.rewrite(plan, config)?.map_data(|plan| random.put_back(plan))
     }
 }
 
-/// Removes the predicates that would grow too large if they were pushed through a projection.
-fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
+/// Removes the predicates that would grow too large if they were pushed through a projection, and those
+/// that could fail on the hidden rows of a view.
+fn without_held_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
     let LogicalPlan::Filter(filter) = &plan else { return (plan, Vec::new()) };
-    if !matches!(*filter.input, LogicalPlan::Projection(_)) {
-        return (plan, Vec::new());
-    }
-    let lineage = Lineage::<Inlined>::below(&plan);
-    let is_costly = |it: &&Expr| Inlined::of(it, &|column| lineage.column(column)).is_excessive();
-    let (costly, others): (Vec<_>, Vec<_>) =
-        split_conjunction(&filter.predicate).into_iter().partition(is_costly);
-    if costly.is_empty() {
+    let conditions = split_conjunction(&filter.predicate).into_iter();
+    let (held, others): (Vec<_>, Vec<_>) = match &*filter.input {
+        LogicalPlan::Projection(_) => {
+            let lineage = Lineage::<Inlined>::below(&plan);
+            conditions.partition(|condition| {
+                Inlined::of(condition, &|column| lineage.column(column)).is_excessive()
+            })
+        }
+        LogicalPlan::SubqueryAlias(view) if view.alias.table() == SECURITY_BARRIER => {
+            conditions.partition(|condition| can_fail(condition, &view.schema))
+        }
+        _ => Default::default(),
+    };
+    if held.is_empty() {
         return (plan, Vec::new());
     }
     let rest = match conjunction(others.into_iter().cloned()) {
@@ -83,7 +90,7 @@ fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
         }
         None => filter.input.as_ref().clone(),
     };
-    (rest, costly.into_iter().cloned().collect())
+    (rest, held.into_iter().cloned().collect())
 }
 
 /// Merges adjacent filters. The rule would otherwise merge them and push the result unchecked.

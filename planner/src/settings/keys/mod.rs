@@ -73,6 +73,7 @@ pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
+pub(super) const VIEW_BARRIERS: &str = "table.optimizer.view-barriers";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
@@ -444,6 +445,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "true",
         kind: Kind::OneOf(&["true", "false"]),
         description: "whether joins are ordered by keys, filters and the sizes of tables",
+    },
+    Key {
+        name: VIEW_BARRIERS,
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether a predicate that can fail sees only the rows that a plain view returns",
     },
     Key {
         name: DIALECT,

@@ -37,9 +37,10 @@ impl Statements for StatementApi {
         let request = request.into_inner();
         match scripts.describe(&request).await {
             Ok(description) => Ok(Response::new(description)),
-            Err(Stop::Failed(failed)) => {
+            Err(Stop::Failed(mut failed)) => {
                 let identity = request.variables.get(USER).map(String::as_str);
                 scripts.planner.users.log.statement_failed(identity, &failed);
+                scripts.mask_names(&request, &mut failed).await;
                 Ok(Response::new(Description { failed: Some(failed), ..Description::default() }))
             }
             Err(Stop::Cancelled(_) | Stop::Disconnected) => Err(Status::cancelled("cancelled")),

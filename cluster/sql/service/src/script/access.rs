@@ -194,6 +194,14 @@ fn changes_logins(step: &Step) -> bool {
     )
 }
 
+/// Returns whether a script has changed or dropped an object of the shared catalog, or its grants.
+pub(super) fn may_remove_privileges(planned: &Planned) -> bool {
+    planned.shared_catalog().is_some_and(|before| {
+        let differences = planned.catalog().differences_since(&before.catalog);
+        differences.into_iter().any(|difference| difference.change != Some(Change::Created))
+    })
+}
+
 /// Logs what a script has changed in the shared catalog, and the other DDL that it is about to run.
 /// The SQL is left out, because it may have passwords.
 pub(super) fn log_ddl(planned: &Planned) {

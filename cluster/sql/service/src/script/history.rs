@@ -5,11 +5,12 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Error;
+use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
 use super::Scripts;
 use super::reading::{Read, Reader};
-use crate::events::Stop;
+use crate::events::{Events, Stop, send};
 
 /// Returns the columns of SHOW HISTORY.
 pub(super) fn history_columns() -> SchemaRef {
@@ -42,6 +43,23 @@ impl Scripts {
             return Ok(at);
         }
         Ok(at.min(timeline.confirmed_now().await?))
+    }
+
+    /// Warns if an AS OF names a time of the clock, and the timeline is ahead of that.
+    pub(super) async fn warn_of_lead(
+        &self,
+        timeline: &Timeline,
+        as_of: Option<Timestamp>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let time = as_of.filter(|at| at.lead(self.node.clock.now_ms()).is_none());
+        let Some(lead) = time.and_then(|_| timeline.lead()) else { return Ok(()) };
+        let warning = format!(
+            "the timeline is {} s ahead of the clock, which has been set back; AS OF a time lacks the \
+             writes since the clock was ahead, so use a timestamp from SHOW HISTORY or SUBSCRIBE",
+            lead.as_secs()
+        );
+        send(events, Event::Warning(warning)).await
     }
 
     /// Reads relations as they were at a timestamp.

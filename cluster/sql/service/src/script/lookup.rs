@@ -38,6 +38,7 @@ use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::key_order::sorted_if_few;
 use crate::planning::session_of;
+use crate::quoting::Quoting;
 use crate::session::floors::Floor;
 use crate::session::state::SessionState;
 use crate::statements::{LISTING_DELAY, Listing};
@@ -66,6 +67,9 @@ struct LookupPlan {
     zone: Zone,
     timeout: Option<Duration>,
     reads: ReadSettings,
+    /// The identity of its user.
+    user: Option<String>,
+    quoting: Quoting,
 }
 
 /// The answer to a lookup.
@@ -212,6 +216,8 @@ impl Scripts {
             zone: *planned.zones.first()?,
             timeout: *planned.timeouts.first()?,
             reads: planned.reads,
+            user: request.variables.get(USER).cloned(),
+            quoting: Reader::quoting_for(&planned),
         });
         lock(&self.lookups.0).put((request.session.clone(), shape), Arc::clone(&plan));
         Some(plan)
@@ -224,9 +230,13 @@ impl Scripts {
         floor: Floor,
     ) -> Result<(managed::Snapshot, Vec<String>), Stop> {
         let relations = std::slice::from_ref(&plan.path.relation);
-        let reader = Reader { floor, settings: plan.reads };
+        let reader = Reader { floor, settings: plan.reads, quoting: plan.quoting };
         let read = self.read(&plan.timeline, relations, &reader, false).boxed().await?;
-        let warnings = self.staleness(&plan.lineage).await.into_iter().chain(read.warning);
+        let warnings = self
+            .staleness(&plan.lineage, plan.user.as_deref())
+            .await
+            .into_iter()
+            .chain(read.warning);
         let snapshot = read.snapshots.into_values().next();
         let snapshot = snapshot.ok_or_else(|| Error::Internal("a read has no rows".to_owned()))?;
         Ok((snapshot, warnings.collect()))
@@ -251,7 +261,8 @@ impl Scripts {
             let from = floor.get().max(plan.timeline.opened()).max(plan.reads.min_timestamp);
             if let Some((columns, from)) = plan.timeline.look_up_at_once(from, probe)? {
                 floor.raise(from);
-                let warnings = Vec::from_iter(self.staleness(&plan.lineage).await);
+                let warnings =
+                    Vec::from_iter(self.staleness(&plan.lineage, plan.user.as_deref()).await);
                 return Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }));
             }
         }

@@ -1,6 +1,7 @@
 //! Runs scripts. A script is planned as a whole and then run step by step.
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
+//! - [`audience`]: keeps the names of hidden objects out of messages
 //! - [`describe`]: plans a statement without running it
 //! - [`lookup`]: answers a query by a key or an index without planning it
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
@@ -17,6 +18,7 @@
 
 mod access;
 pub(crate) mod admission;
+mod audience;
 pub(crate) mod background;
 mod basis;
 pub(crate) mod conclusion;
@@ -85,6 +87,7 @@ use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
+use crate::quoting::Quoting;
 use crate::rescale::Rescaler;
 use crate::session::floors::{Floor, Floors};
 use crate::statements::Statements;
@@ -125,9 +128,8 @@ pub(crate) struct Resumed {
 }
 
 impl Scripts {
-    /// Plans and runs a request's script, sending its events to `events`. `resumed` is set if
-    /// the script comes from an earlier leader.
-    pub(crate) async fn execute(
+    /// Like [`execute`](Self::execute), but its messages may name any object.
+    async fn execute_unmasked(
         self: Arc<Self>,
         request: ExecuteRequest,
         resumed: Option<Resumed>,
@@ -197,6 +199,7 @@ impl Scripts {
         let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
         let ended =
             script.while_permitted(&planned.needs, script.steps(steps, events).boxed()).await;
+        let ended = ended.map_err(|stop| script.quoting.stop(stop));
         script.leave_transaction(&request, ends, &ended);
         if ended.is_err() {
             script.scripts.warn_of_unpurged(&purges, events).await;
@@ -212,6 +215,7 @@ pub(crate) struct ScriptRun {
     pub(crate) name: String,
     user: Option<User>,
     accounts: Accounts,
+    quoting: Quoting,
     /// The user under which its jobs are listed. Unlike `user`, a resumed script keeps it.
     started_by: Option<String>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
@@ -289,7 +293,8 @@ impl ScriptRun {
             0 => RestorePoint::Latest,
             epoch => RestorePoint::Epoch(Epoch(epoch)),
         });
-        let reader = Reader { floor: scripts.floors.of(request), settings: planned.reads };
+        let (floor, quoting) = (scripts.floors.of(request), Reader::quoting_for(planned));
+        let reader = Reader { floor, settings: planned.reads, quoting };
         Ok(Self {
             scripts,
             reader: reader.into(),
@@ -300,6 +305,7 @@ impl ScriptRun {
             name,
             user: planned.user.clone(),
             accounts: planned.accounts.clone(),
+            quoting: Quoting::allowed_if(planned.needs.hidden_reads() == 0),
             started_by: None,
             named,
             given_name,
@@ -372,7 +378,8 @@ impl ScriptRun {
         }
         let (scripts, name) = (Arc::clone(&self.scripts), self.name.clone());
         let earlier = scripts.jobs.find_by_name(&name).map(|job| job.run());
-        let reports_contact = !self.is_resumed && self.begins_with_server(&steps);
+        let reports_contact =
+            !self.is_resumed && self.quoting == Quoting::Allowed && self.begins_with_server(&steps);
         // The events of a detached script are discarded.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
         tokio::spawn(async move { while unread.recv().await.is_some() {} });

@@ -10,6 +10,7 @@ use rainstorm_proto::client::execute_event::Event;
 
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
+use crate::quoting::Quoting;
 
 /// How long a wait lasts before the client is told of it.
 const WAIT_DELAY: Duration = Duration::from_secs(1);
@@ -23,6 +24,7 @@ const CONTACT_INTERVAL: Duration = Duration::from_millis(10);
 /// What a client has been told about a job.
 #[derive(Default)]
 pub(super) struct Notices {
+    quoting: Quoting,
     warnings: usize,
     restarts: usize,
     wait: Option<Wait>,
@@ -38,11 +40,15 @@ struct Wait {
 }
 
 impl Notices {
+    pub(super) fn new(quoting: Quoting) -> Self {
+        Self { quoting, ..Self::default() }
+    }
+
     /// Sends the job's new warnings about its input.
     pub(super) async fn send_warnings(&mut self, job: &Job, events: &Events) -> Result<(), Stop> {
         for warning in job.warnings_after(self.warnings) {
             self.warnings += 1;
-            send(events, Event::Warning(warning)).await?;
+            send(events, Event::Warning(self.quoting.warning(warning))).await?;
         }
         Ok(())
     }
@@ -51,6 +57,7 @@ impl Notices {
     pub(super) async fn send_restart(&mut self, job: &Job, events: &Events) -> Result<(), Stop> {
         let (restarts, reason) = job.restarts();
         if std::mem::replace(&mut self.restarts, restarts) < restarts {
+            let reason = self.quoting.cause(reason);
             let text = format!("job {} failed and is restarting: {reason}", job.id);
             send(events, Event::Warning(text)).await?;
         }

@@ -95,7 +95,8 @@ impl ScriptRun {
                     .await;
             }
             PipelineStep::ShowSinks(ids) => {
-                return show(events, sink_columns(), vec![scripts.sink_rows(ids).await?]).await;
+                let rows = scripts.sink_rows(ids, &self.audience().await).boxed().await?;
+                return show(events, sink_columns(), vec![rows]).await;
             }
             PipelineStep::ShowSources => {
                 return show(events, source_columns(), vec![scripts.source_rows().await?]).await;

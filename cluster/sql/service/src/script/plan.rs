@@ -10,7 +10,7 @@ use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
-use super::access::log_ddl;
+use super::access::{log_ddl, may_remove_privileges};
 use super::transaction::Current;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
@@ -86,6 +86,9 @@ impl Scripts {
                 }
                 // An embedded cluster resumes no jobs by itself, but its sessions need current views.
                 planned.shared_catalog().inspect(|_| self.reconcile_views());
+                if may_remove_privileges(&planned) {
+                    Box::pin(self.await_forbidden_sinks()).await;
+                }
                 self.remember_insert(request, &planned);
                 return Ok(planned);
             }

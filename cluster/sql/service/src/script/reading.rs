@@ -19,11 +19,14 @@ use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
+use rainstorm_planner::user::Role;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp, stored_bytes};
 
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
+use crate::planning::Planned;
+use crate::quoting::Quoting;
 use crate::script::views::hand_over;
 use crate::session::floors::Floor;
 use crate::sql_state::LOCK_NOT_AVAILABLE;
@@ -39,6 +42,14 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Reader {
     pub(crate) floor: Floor,
     pub(crate) settings: ReadSettings,
+    /// Applies to the errors of sources, which may be about any of their tables.
+    pub(crate) quoting: Quoting,
+}
+
+impl Reader {
+    pub(super) fn quoting_for(planned: &Planned) -> Quoting {
+        Quoting::allowed_if(planned.user.as_ref().is_none_or(|user| user.role != Role::None))
+    }
 }
 
 /// The relations of a statement at one timestamp.
@@ -76,7 +87,8 @@ impl Scripts {
         let mut faults = Vec::new();
         let mut moment = loop {
             if may_be_replaced {
-                (served, faults) = Box::pin(self.served_now(timeline, &served)).await?;
+                (served, faults) =
+                    Box::pin(self.served_now(timeline, &served, reader.quoting)).await?;
             }
             let moving = self.await_moves(timeline, &served, deadline).await?;
             let timeout = deadline.since(clock.instant());
@@ -134,6 +146,7 @@ impl Scripts {
         &self,
         timeline: &Timeline,
         relations: &[Arc<Definition>],
+        quoting: Quoting,
     ) -> Result<(Vec<Arc<Definition>>, Vec<String>)> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let (mut served, mut faults) = (Vec::with_capacity(relations.len()), Vec::new());
@@ -144,7 +157,7 @@ impl Scripts {
             };
             hand_over(timeline, table).await?;
             if let Some(fault) = self.sources.fault_of(table) {
-                let message = format!("table '{}' {fault}", table.name);
+                let message = format!("table '{}' {}", table.name, fault.shown(quoting));
                 if table.generation().is_some_and(|id| id.number == 0) {
                     return Err(Error::Invalid(message));
                 }
@@ -242,6 +255,7 @@ impl ScriptRun {
         }
         let timeline = self.scripts.timeline().await?;
         let reader = self.reader();
+        self.scripts.warn_of_lead(&timeline, reader.settings.as_of, events).await?;
         let (mut read, warnings) = match self.transaction() {
             _ if let Some(at) = reader.settings.as_of => (
                 self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?,
@@ -369,7 +383,7 @@ impl Scripts {
         reader: &Reader,
     ) -> Result<Option<String>, Stop> {
         // The views that finish first must not raise the floor of the others.
-        let reader = Reader { floor: Floor::default(), settings: reader.settings };
+        let reader = Reader { floor: Floor::default(), ..reader.clone() };
         reader.floor.raise(at);
         loop {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;

@@ -115,7 +115,9 @@ impl ScriptRun {
             Step::Secret(it) => secrets::execute(storage, it, events).await,
             Step::User(it) => {
                 let users = &self.scripts.planner.users;
-                users.execute(it, self.user.as_ref(), &self.accounts, events).await
+                users.execute(it, self.user.as_ref(), &self.accounts, events).await?;
+                self.scripts.await_forbidden_sinks().boxed().await;
+                Ok(())
             }
             Step::ShowMembers => self.show_members(events).await,
             Step::AnalyzeJob { name } => self.analyze_job(&name, events).await,
@@ -191,6 +193,7 @@ impl ScriptRun {
             name,
             user,
             zone,
+            quoting: self.quoting,
         };
         self.scripts.batch.run(step, events).await
     }

@@ -52,6 +52,7 @@ impl Scripts {
         if !subscriber.subscription.view.is_materialized_view() {
             timeline.record(&subscriber.relation).await?;
         }
+        self.warn_of_lead(&timeline, as_of, &subscriber.events).await?;
         let as_of = match as_of {
             Some(at) => Some(self.reached(&timeline, at).await?),
             None => None,

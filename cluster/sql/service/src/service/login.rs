@@ -1,10 +1,13 @@
 //! Asks the leader how a client logs in.
 
+use rainstorm_planner::prepared::{StatementText, Value};
+use rainstorm_planner::user::Role;
 use rainstorm_proto::session::users_client::UsersClient;
 use rainstorm_proto::session::{GetLoginRequest, Login};
 
 use super::error::{Result, StatementError};
 use super::leader::Leaders;
+use super::session::Session;
 use super::session::{LEADER_INTERVAL, LEADER_TIMEOUT};
 use crate::sql_state;
 use crate::users::tokens::hash_of;
@@ -12,6 +15,28 @@ use crate::users::tokens::hash_of;
 /// Waits for a leader, and returns the login of a user.
 pub async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
     ask(leaders, GetLoginRequest { user: user.to_owned(), ..GetLoginRequest::default() }).await
+}
+
+impl Session {
+    /// Returns whether the session has only the privileges that were granted to its user.
+    #[doc(hidden)]
+    pub async fn is_restricted(&self) -> Result<bool> {
+        let Some(user) = &self.leaders.user else { return Ok(false) };
+        Ok(Role::named(&login_of(&self.leaders, user.name()).await?.role) <= Some(Role::None))
+    }
+
+    /// Fails if the user may no longer run a query. Its tables need not exist any more.
+    #[doc(hidden)]
+    pub async fn check_privileges(
+        &mut self,
+        query: &StatementText,
+        values: &[Value],
+    ) -> Result<()> {
+        match Box::pin(self.describe(query, values)).await {
+            Err(error) if error.state == sql_state::PERMISSION_DENIED => Err(error),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Waits for a leader, and returns the login of the user who has a token.

@@ -18,6 +18,9 @@ const QUOTED_BYTES: usize = 200;
 /// How much of an answer's body is read, so that its connection can be used again.
 const READ_BYTES_MAX: usize = 64 << 10;
 
+/// A shorter path or query of a URL is too short for a token.
+const TOKEN_LENGTH_MIN: usize = 6;
+
 /// What has become of a message. Each text says why.
 #[derive(Debug)]
 pub(super) enum Outcome {
@@ -109,6 +112,10 @@ impl Endpoint {
         }
         let text = String::from_utf8_lossy(&body).into_owned();
         let text = self.resolved.iter().fold(text, |text, value| value.redact(&text));
+        // A receiver may quote the request, whose path or query is often a secret.
+        let parts = [self.url.query().unwrap_or_default(), self.url.path().trim_matches('/')];
+        let parts = parts.into_iter().filter(|part| part.len() >= TOKEN_LENGTH_MIN);
+        let text = parts.fold(text, |text, part| text.replace(part, rainstorm_core::secret::MASK));
         let text = text[..text.floor_char_boundary(QUOTED_BYTES)].replace(char::is_control, " ");
         if text.trim().is_empty() { String::new() } else { format!(": {}", text.trim()) }
     }

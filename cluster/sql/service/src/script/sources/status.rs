@@ -12,6 +12,7 @@ use rainstorm_planner::catalog::{SharedSource, TableDefinition};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::quoting::Quoting;
 use crate::script::Scripts;
 
 /// The sources that have a mirror, by their ids.
@@ -62,6 +63,18 @@ pub(crate) enum SourceFault {
     Failed(String),
     /// The table cannot continue.
     Stopped(String),
+}
+
+impl SourceFault {
+    /// Returns the fault with its cause as it may be shown.
+    pub(crate) fn shown(self, quoting: Quoting) -> Self {
+        match self {
+            Self::Copying(..) => self,
+            Self::Waiting(cause) => Self::Waiting(quoting.cause(cause)),
+            Self::Failed(cause) => Self::Failed(quoting.cause(cause)),
+            Self::Stopped(cause) => Self::Stopped(quoting.cause(cause)),
+        }
+    }
 }
 
 impl fmt::Display for SourceFault {

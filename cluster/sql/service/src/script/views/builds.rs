@@ -85,6 +85,8 @@ pub(super) enum Report {
     Failed(Failed),
     /// The build cannot continue, and a new one would lose rows. It waits for a forced REFRESH.
     Stale(String),
+    /// The job of a sink is stopped, for as long as its owner may not read its input.
+    Forbidden(String),
 }
 
 /// The last failure of a build.
@@ -200,6 +202,10 @@ impl Index {
             builds.extend(numbers.map(|number| record.build_name(number)));
         }
         builds
+    }
+
+    pub(super) fn sinks(&self) -> Vec<Arc<TableDefinition>> {
+        self.by_id.values().filter(|view| view.is_sink()).cloned().collect()
     }
 
     /// Returns the role of a build, and notes the definitions that its reconciler acts on.

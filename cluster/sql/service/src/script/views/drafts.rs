@@ -10,6 +10,7 @@ use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
+use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
@@ -20,6 +21,7 @@ use super::seed::seed_directory;
 use super::stored::StoredBuild;
 use super::{dropped, hand_over};
 use crate::events::{Events, Stop, send, show};
+use crate::quoting::Quoting;
 use crate::script::{ScriptRun, Scripts};
 
 /// How often a draft starts again because its original has replaced a state file in the meantime.
@@ -70,7 +72,9 @@ impl ScriptRun {
             if is_transient {
                 scripts.add_transient(draft).await?;
             }
-            Box::pin(scripts.seed_and_build(draft, &record, keeps_state, events)).await?;
+            let audience = self.audience().await;
+            Box::pin(scripts.seed_and_build(draft, &record, keeps_state, &audience, events))
+                .await?;
             if is_transient { self.apply_draft(&record.id, events).await } else { Ok(()) }
         };
         let done = work.await;
@@ -93,6 +97,7 @@ impl ScriptRun {
         let original =
             before.catalog.view_with_id(id).and_then(|draft| before.catalog.original_of(draft));
         let warnings = original.map(|view| scripts.warnings_about_followers(view));
+        let audience = &self.audience().await;
         let apply = |catalog: Catalog| {
             let (timeline, id) = (&timeline, id.to_owned());
             async move {
@@ -100,7 +105,7 @@ impl ScriptRun {
                 let draft = Arc::clone(
                     catalog.view_with_id(&id).filter(|it| it.draft().is_some()).ok_or_else(gone)?,
                 );
-                if let Some(why) = scripts.why_not_current(&draft) {
+                if let Some(why) = scripts.why_not_current(&draft, audience) {
                     return Err(Error::Invalid(format!("cannot apply '{}': it {why}", draft.name)));
                 }
                 // A draft that has been rebuilt is a successor already, and cannot become another's.
@@ -148,9 +153,10 @@ impl Scripts {
         self.planner.change_catalog(discard).await
     }
 
-    fn why_not_current(&self, draft: &TableDefinition) -> Option<String> {
+    fn why_not_current(&self, draft: &TableDefinition, audience: &Audience) -> Option<String> {
         let record = draft.materialization()?;
-        let fault = self.fault_of(&record).map(|fault| fault.predicate());
+        let quoting = Quoting::allowed_if(audience.may_read_inputs(&draft.name, &record));
+        let fault = self.fault_of(&record).map(|fault| fault.shown(quoting).predicate());
         fault.or_else(|| (record.served != Some(record.build)).then(|| "is being built".to_owned()))
     }
 
@@ -176,6 +182,7 @@ impl Scripts {
         draft: &TableDefinition,
         record: &Materialization,
         keeps_state: bool,
+        audience: &Audience,
         events: &Events,
     ) -> Result<(), Stop> {
         let timeline = self.timeline().await?;
@@ -197,7 +204,7 @@ impl Scripts {
             }
             let (name, id, action) =
                 (draft.name.clone(), record.id.clone(), ViewAction::Build(record.build));
-            Box::pin(self.apply(&ViewStep::new(name, id, action), events)).await?;
+            Box::pin(self.apply(&ViewStep::new(name, id, action), audience, events)).await?;
             if let Some(warning) = start.warning.take() {
                 send(events, Event::Warning(warning)).await?;
             }

@@ -14,6 +14,7 @@
 //! - `inputs`: whether it can continue to follow its tables
 //! - `moving`: when a build of release 0.2 moves to the timeline
 //! - `origins`: whether a new build would lose rows
+//! - `owners`: whether the owner of a sink may read its input
 //! - `builds`: what the leader knows of each build
 
 mod backlog;
@@ -23,6 +24,7 @@ mod drafts;
 mod inputs;
 mod moving;
 mod origins;
+mod owners;
 mod reconciler;
 mod retry;
 mod seed;
@@ -70,7 +72,7 @@ impl Scripts {
     }
 
     /// Gives the views of the catalog their reconcilers, from now on.
-    pub(super) fn reconcile_views(self: &Arc<Self>) {
+    pub(crate) fn reconcile_views(self: &Arc<Self>) {
         if !self.views.is_watching.swap(true, Ordering::AcqRel) {
             self.mirror_sources();
             let follow = Box::pin(Arc::clone(self).follow_catalog());
@@ -82,7 +84,8 @@ impl Scripts {
         let mut changes = self.planner.catalog.changes();
         let mut is_first = true;
         loop {
-            if self.view_index().await.is_err() {
+            let changed_users = self.planner.users.changed();
+            if self.wake_sinks().await.is_err() {
                 // Statements and reconcilers report the error.
                 self.node.clock.sleep(ERROR_PAUSE).await;
                 continue;
@@ -90,8 +93,11 @@ impl Scripts {
             if std::mem::take(&mut is_first) {
                 self.adopt_replaced_builds().await;
             }
-            // The sender lives in `self`.
-            let _ = changes.changed().await;
+            tokio::select! {
+                // The sender lives in `self`.
+                _ = changes.changed() => {}
+                () = changed_users => {}
+            }
         }
     }
 

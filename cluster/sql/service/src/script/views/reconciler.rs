@@ -144,6 +144,11 @@ impl Reconciler {
         let role =
             after_handovers(&self.timeline, &self.build.url, role, &snapshot.catalog).await?;
         let is_read = self.timeline.is_still_read(&self.build.url);
+        if let Role::Newest(view, _) = &role
+            && self.is_forbidden(view, &snapshot.catalog).await?
+        {
+            return Ok(ControlFlow::Continue(Wait::Catalog));
+        }
         let wait = match role {
             Role::Newest(view, record) if self.scripts.is_abandoned(&view, &record) => {
                 self.scripts.discard_draft(&record.id).await.map(|()| Wait::Catalog)?
@@ -176,6 +181,24 @@ impl Reconciler {
             }
         };
         Ok(ControlFlow::Continue(wait))
+    }
+
+    /// Stops the job of a sink whose owner may not read its input, and returns whether that is the case.
+    async fn is_forbidden(&mut self, view: &TableDefinition, catalog: &Catalog) -> Result<bool> {
+        let why = self.scripts.why_forbidden(view, catalog).await?;
+        let was_forbidden = matches!(self.build.report(), Report::Forbidden(_));
+        match &why {
+            Some(why) if was_forbidden => self.report(Report::Forbidden(why.clone())),
+            Some(why) => {
+                self.job = None;
+                self.stored().stop().await?;
+                tracing::warn!(sink = view.name, cause = why, "a sink has stopped");
+                self.report(Report::Forbidden(why.clone()));
+            }
+            None if was_forbidden => self.report(Report::Suspended),
+            None => {}
+        }
+        Ok(why.is_some())
     }
 
     /// Stops the job if ALTER has changed its settings or its external tables. It then starts again from

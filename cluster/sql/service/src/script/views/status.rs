@@ -9,11 +9,14 @@ use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
+use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization, Unreadable};
 use rainstorm_timeline::Timestamp;
 
 use super::builds::{Build, Failed, Report, url_of};
 use super::warnings::Lineage;
+use crate::planning::RESTORED_VARIABLE;
+use crate::quoting::Quoting;
 use crate::script::Scripts;
 use crate::upgrade;
 
@@ -83,6 +86,8 @@ pub(super) enum Fault {
     /// It needs a rebuild, which would lose rows.
     Stale(String),
     Failed(String),
+    /// The owner of a sink may not read its input.
+    Forbidden(String),
     /// Its job cannot read a source or write its table at the moment. The text begins with "waiting".
     Blocked(String),
 }
@@ -94,7 +99,20 @@ impl Fault {
             Self::Suspended => "is suspended".to_owned(),
             Self::Stale(why) => format!("is stale: {why}"),
             Self::Failed(error) => format!("has failed: {error}"),
+            Self::Forbidden(why) => format!("has stopped: {why}"),
             Self::Blocked(reason) => format!("is {reason}"),
+        }
+    }
+
+    /// Returns the fault with its cause as it may be shown.
+    pub(super) fn shown(self, quoting: Quoting) -> Self {
+        match self {
+            Self::Stale(why) => Self::Stale(quoting.cause(why)),
+            Self::Failed(error) => Self::Failed(quoting.cause(error)),
+            Self::Blocked(_) if quoting == Quoting::Hidden => {
+                Self::Blocked("waiting for another system".to_owned())
+            }
+            Self::Suspended | Self::Forbidden(_) | Self::Blocked(_) => self,
         }
     }
 }
@@ -110,20 +128,26 @@ pub(in crate::script) fn sink_columns() -> SchemaRef {
 
 impl Scripts {
     /// Returns the rows of SHOW SINKS, for the sinks with these ids.
-    pub(in crate::script) async fn sink_rows(&self, ids: &[String]) -> Result<RecordBatch> {
+    pub(in crate::script) async fn sink_rows(
+        &self,
+        ids: &[String],
+        audience: &Audience,
+    ) -> Result<RecordBatch> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let sinks: Vec<_> =
             catalog.materialized_views().filter(|(_, it)| ids.contains(&it.id)).collect();
         let (mut texts, mut lags) = (Vec::new(), Vec::new());
         for (sink, record) in sinks {
-            let mut status = self.status_of(&sink.name, &record).await;
-            self.add_faults_of_inputs(&mut status, catalog).await;
+            let status = self.sink_status(&sink.name, &record, catalog, audience).await;
             lags.push(status.lag_ms(self.node.clock.now_ms()));
             let ViewStatus { name, state, job_id, error, .. } = status;
             let input = sink.sink_input().map(|sql| sql.replace('`', ""));
+            let restored = self.warning_of_restore(&record).await;
+            let error =
+                error.into_iter().chain(restored).reduce(|one, other| format!("{one}; {other}"));
             texts.push([
                 Some(name),
-                input,
+                input.filter(|input| audience.sees(input)),
                 sink.sink_connector(),
                 Some(state.to_owned()),
                 Some(job_id),
@@ -138,6 +162,35 @@ impl Scripts {
         columns.insert(4, Arc::new(Int64Array::from(lags)));
         RecordBatch::try_new(sink_columns(), columns)
             .map_err(|error| Error::compute("list sinks", error))
+    }
+
+    async fn sink_status(
+        &self,
+        name: &str,
+        record: &Materialization,
+        catalog: &Catalog,
+        audience: &Audience,
+    ) -> ViewStatus {
+        let mut status = self.status_of(name, record).await;
+        let is_forbidden = matches!(self.fault_of(record), Some(Fault::Forbidden(_)));
+        let quoting = Quoting::allowed_if(is_forbidden || audience.may_read_inputs(name, record));
+        let own = status.error.take().map(|error| quoting.cause(error));
+        self.add_faults_of_inputs(&mut status, catalog).await;
+        if status.error.is_some() && audience.is_restricted() {
+            status.error = Some("one of its inputs is out of date".to_owned());
+        }
+        status.error = own.or(status.error);
+        status
+    }
+
+    /// Returns the warning for a sink that was restored from a backup, and cannot tell what it has written since.
+    pub(super) async fn warning_of_restore(&self, record: &Materialization) -> Option<String> {
+        let stored = self.node.job_records().read(&record.build_name(record.build)).await.ok()?;
+        stored.submission?.request.variables.contains_key(RESTORED_VARIABLE).then(|| {
+            "it was restored from a backup, and its target may differ: what it wrote after that backup \
+             is not undone. To make them equal, drop the sink, empty the target and create the sink again"
+                .to_owned()
+        })
     }
 
     /// Describes the materialized views, sorted by name.
@@ -162,6 +215,7 @@ impl Scripts {
         let build = self.views.newest(record)?;
         match build.report() {
             Report::Stale(why) => Some(Fault::Stale(why)),
+            Report::Forbidden(why) => Some(Fault::Forbidden(why)),
             Report::Failed(failed) if !self.has_recovered(&build, &failed) => {
                 Some(Fault::Failed(failed.error))
             }
@@ -210,7 +264,7 @@ impl Scripts {
             && record.served == Some(record.build)
             && build.is_some_and(|build| build.report() == Report::Complete);
         let state = match (&fault, record.served) {
-            (Some(Fault::Suspended), _) => "suspended",
+            (Some(Fault::Suspended | Fault::Forbidden(_)), _) => "suspended",
             (Some(Fault::Stale(_)), _) => "stale",
             (Some(Fault::Failed(_)), _) => "failed",
             (_, None) => "building",
@@ -220,7 +274,9 @@ impl Scripts {
             _ => "restarting",
         };
         let error = match fault {
-            Some(Fault::Stale(error) | Fault::Failed(error)) => Some(error),
+            Some(Fault::Stale(error) | Fault::Failed(error) | Fault::Forbidden(error)) => {
+                Some(error)
+            }
             _ => job.map(|job| job.describe().error).filter(|error| !error.is_empty()),
         };
         let served = self.views.served(record).and_then(|build| build.job());

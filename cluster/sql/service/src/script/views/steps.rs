@@ -8,6 +8,7 @@ use object_store::path::Path;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
+use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_planner::script::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
@@ -18,6 +19,7 @@ use super::dropped;
 use super::origins::advice;
 use super::warnings::Lineage;
 use crate::events::{Events, Stop, send};
+use crate::quoting::Quoting;
 use crate::script::notices::Notices;
 use crate::script::{ScriptRun, Scripts};
 use crate::statements::Listing;
@@ -39,7 +41,9 @@ impl ScriptRun {
     ) -> Result<(), Stop> {
         let (scripts, rows_out) = (&self.scripts, &AtomicU64::new(0));
         let work = async {
-            let done = scripts.views.stopped.run_until_cancelled(scripts.apply(step, events)).await;
+            let audience = self.audience().await;
+            let apply = Box::pin(scripts.apply(step, &audience, events));
+            let done = scripts.views.stopped.run_until_cancelled(apply).await;
             let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
             done.ok_or_else(resigned)??;
             if step.action == ViewAction::Resume {
@@ -80,6 +84,7 @@ impl Scripts {
     pub(super) async fn apply(
         self: &Arc<Self>,
         step: &ViewStep,
+        audience: &Audience,
         events: &Events,
     ) -> Result<(), Stop> {
         let change = |record: &mut Materialization| {
@@ -95,15 +100,19 @@ impl Scripts {
             Box::pin(self.check_history(&step.name)).await?;
         }
         let record = self.change_view((&step.name, &step.id), change).await?;
-        let (build, mut notices) =
-            (self.reconcile(&record.build_name(record.build)), Notices::default());
+        if step.action == ViewAction::Resume {
+            Box::pin(self.warn_of_resumed(&step.name, &record, events)).await?;
+        }
+        let quoting = Quoting::allowed_if(audience.may_read_inputs(&step.name, &record));
+        let build = self.reconcile(&record.build_name(record.build));
+        let mut notices = Notices::new(quoting);
         let (mut reports, mut catalog) = (build.report.subscribe(), self.planner.catalog.changes());
         let is_building = matches!(step.action, ViewAction::Build(_));
         loop {
-            let has_acted = self.has_acted(step, record.build, &build).await;
+            let has_acted = self.has_acted(step, record.build, &build, quoting).await;
             // A warning comes first, because it may explain an error.
             if is_building {
-                self.report_build(&step.name, &build, &mut notices, events).await?;
+                self.report_build(&step.name, &build, &mut notices, audience, events).await?;
             }
             if has_acted? {
                 return Ok(());
@@ -116,12 +125,32 @@ impl Scripts {
         }
     }
 
+    /// Warns if a resumed sink stays stopped, or may differ from its target.
+    async fn warn_of_resumed(
+        &self,
+        name: &str,
+        record: &Materialization,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let Some(sink) = catalog.exact_table(name).filter(|view| view.is_sink()) else {
+            return Ok(());
+        };
+        let forbidden = self.why_forbidden(sink, catalog).await?;
+        let forbidden = forbidden.map(|why| format!("it stays stopped, because {why}"));
+        for warning in forbidden.into_iter().chain(self.warning_of_restore(record).await) {
+            send(events, Event::Warning(format!("sink '{name}': {warning}"))).await?;
+        }
+        Ok(())
+    }
+
     /// Tells the client that waits for a build what its job warns of and waits for.
     async fn report_build(
         &self,
         view: &str,
         build: &Build,
         notices: &mut Notices,
+        audience: &Audience,
         events: &Events,
     ) -> Result<(), Stop> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
@@ -140,11 +169,13 @@ impl Scripts {
             })
             .or_else(|| {
                 let (table, fault) = self.fault_of_sources(&lineage, catalog)?;
+                let fault = fault.shown(Quoting::allowed_if(!audience.is_restricted()));
                 Some(format!("waiting for table '{table}', which {fault}"))
             })
             .or_else(|| {
                 lineage.inputs().iter().find_map(|(name, record)| {
-                    let fault = self.fault_of(record)?.predicate();
+                    let quoting = Quoting::allowed_if(audience.may_read_inputs(name, record));
+                    let fault = self.fault_of(record)?.shown(quoting).predicate();
                     Some(format!("waiting for view '{name}', which {fault}"))
                 })
             });
@@ -169,7 +200,13 @@ impl Scripts {
         }
     }
 
-    async fn has_acted(&self, step: &ViewStep, number: u64, build: &Build) -> Result<bool> {
+    async fn has_acted(
+        &self,
+        step: &ViewStep,
+        number: u64,
+        build: &Build,
+        quoting: Quoting,
+    ) -> Result<bool> {
         let (snapshot, name) = (self.planner.catalog.snapshot().await?, &step.name);
         let record = snapshot.catalog.exact_table(name).and_then(|it| it.materialization());
         let record = record.filter(|it| it.id == step.id).ok_or_else(|| dropped(name))?;
@@ -184,8 +221,10 @@ impl Scripts {
                 "it was suspended, or rows were removed from one of its tables, in the meantime",
             ),
             (ViewAction::Build(_), Report::Failed(Failed { error, .. }) | Report::Stale(error)) => {
-                failed(error)
+                failed(&quoting.cause(error.clone()))
             }
+            (ViewAction::Build(_), Report::Forbidden(why)) => failed(why),
+            (_, Report::Forbidden(_)) => Ok(true),
             (ViewAction::Build(_), _) => Ok(false),
             (_, report) => {
                 Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)

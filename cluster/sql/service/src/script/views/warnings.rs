@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::time::TimestampMs;
 use rainstorm_jobs::JobState;
+use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization};
 use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
@@ -21,6 +22,7 @@ use super::origins::Removal;
 use super::sources_of;
 use super::status::Fault;
 use crate::events::{Events, Stop, send};
+use crate::quoting::Quoting;
 use crate::script::sources::SourceFault;
 use crate::script::{ScriptRun, Scripts};
 
@@ -104,12 +106,26 @@ impl Reads {
 
 impl Scripts {
     /// Returns the warning for a reader of a view whose rows are out of date, or were computed with
-    /// faults that have been corrected since.
-    pub(in crate::script) async fn staleness(&self, lineage: &Lineage) -> Option<String> {
+    /// faults that have been corrected since. `user` is the reader's identity.
+    pub(in crate::script) async fn staleness(
+        &self,
+        lineage: &Lineage,
+        user: Option<&str>,
+    ) -> Option<String> {
+        let warning = self.staleness_for(lineage, &Audience::default()).await?;
+        let audience = self.audience(user).boxed().await;
+        if !audience.is_restricted() {
+            return Some(warning);
+        }
+        Some(audience.masked(&self.staleness_for(lineage, &audience).boxed().await?, ""))
+    }
+
+    async fn staleness_for(&self, lineage: &Lineage, audience: &Audience) -> Option<String> {
         let Lineage(views) = lineage;
         let (read, _) = views.first()?;
         let catalog = &self.planner.catalog.snapshot().await.ok()?.catalog;
         if let Some((table, fault)) = self.fault_of_sources(lineage, catalog) {
+            let fault = fault.shown(Quoting::allowed_if(!audience.is_restricted()));
             return Some(format!(
                 "the rows of materialized view '{read}' may be out of date: it depends on table '{table}', which {fault}"
             ));
@@ -124,7 +140,9 @@ impl Scripts {
             let is_within = |limit_ms: i64| age_ms <= Some(record.freshness_ms as i64 + limit_ms);
             let cause = match fault {
                 Some(Fault::Blocked(_)) if is_within(BLOCKED_MS_MAX) => continue,
-                Some(fault) => fault.predicate(),
+                Some(fault) => fault
+                    .shown(Quoting::allowed_if(audience.may_read_inputs(name, record)))
+                    .predicate(),
                 None if is_within(RESTART_MS_MAX) => continue,
                 None => "is restarting".to_owned(),
             };
@@ -138,11 +156,26 @@ impl Scripts {
                 "the rows of materialized view '{read}' are {age}: {subject} {cause}"
             ));
         }
+        let refresh = |name: &str| {
+            if audience.sees(name) {
+                format!("REFRESH MATERIALIZED VIEW {name}")
+            } else {
+                "a REFRESH".to_owned()
+            }
+        };
+        if let Some((name, _)) = views.iter().find(|(_, record)| self.has_passed_the_clock(record))
+        {
+            return Some(format!(
+                "the clock has been set back, so materialized view '{name}' may have compared its rows with \
+                 a time that has not come yet; {} corrects that",
+                refresh(name)
+            ));
+        }
         let (name, _) = views.iter().find(|(_, record)| self.has_old_results(record))?;
         Some(format!(
             "materialized view '{name}' was built by an earlier release and keeps that release's \
-             results, some of which have been corrected since; REFRESH MATERIALIZED VIEW {name} \
-             adopts the corrections"
+             results, some of which have been corrected since; {} adopts the corrections",
+            refresh(name)
         ))
     }
 
@@ -179,7 +212,7 @@ impl Scripts {
         let Some(build) = build else { return record.is_suspended };
         let failed = match build.report() {
             Report::Failed(failed) if !self.has_recovered(&build, &failed) => failed,
-            report => return matches!(report, Report::Stale(_)),
+            report => return matches!(report, Report::Stale(_) | Report::Forbidden(_)),
         };
         let timeline = self.runner.timeline().if_open().filter(|_| floor > failed.at);
         let may_recover = timeline.is_some_and(|it| it.has_changed(&build.url, failed.at));
@@ -191,6 +224,15 @@ impl Scripts {
 
     fn has_failed(&self, Lineage(views): &Lineage) -> bool {
         views.iter().any(|(_, record)| matches!(self.fault_of(record), Some(Fault::Failed(_))))
+    }
+
+    fn has_passed_the_clock(&self, record: &Materialization) -> bool {
+        let timeline =
+            self.runner.timeline().if_open().filter(|timeline| timeline.lead().is_some());
+        let served = timeline.zip(record.served);
+        served.is_some_and(|(timeline, build)| {
+            timeline.has_passed_the_clock(&url_of(&record.build_name(build)))
+        })
     }
 
     fn has_old_results(&self, record: &Materialization) -> bool {
@@ -287,7 +329,8 @@ impl ScriptRun {
             if !includes_failed && self.scripts.has_failed(&lineage) {
                 continue;
             }
-            let warning = self.scripts.staleness(&lineage).await;
+            let user = self.user.as_ref().map(|user| user.identity.as_str());
+            let warning = self.scripts.staleness(&lineage, user).await;
             let is_news = !std::mem::replace(was_stale, warning.is_some());
             if let Some(warning) = warning.filter(|_| is_news) {
                 send(events, Event::Warning(warning)).await?;

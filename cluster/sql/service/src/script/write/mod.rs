@@ -88,7 +88,8 @@ impl ScriptRun {
             }
             None => apply.await?,
         };
-        let mut warnings = lock(&writer.queries.notes).take_warnings(true);
+        let of_input = lock(&writer.queries.notes).take_warnings(true).into_iter();
+        let mut warnings: Vec<_> = of_input.map(|warning| self.quoting.warning(warning)).collect();
         warnings.extend((replaced > 0).then(|| {
             format!(
                 "table '{}' has lost {replaced} of its rows, whose keys the statement gave to others: \

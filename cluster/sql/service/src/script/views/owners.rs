@@ -1,0 +1,65 @@
+//! Stops the sinks whose owners may not read their input, and starts them again once they may.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::Result;
+use rainstorm_planner::catalog::{Catalog, Namespace, TableDefinition};
+
+use super::builds::{Build, Report};
+use crate::script::Scripts;
+
+/// How long a statement that removes privileges waits for sinks to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Scripts {
+    /// Returns why a sink must not write now, if it must not.
+    pub(super) async fn why_forbidden(
+        &self,
+        sink: &TableDefinition,
+        catalog: &Catalog,
+    ) -> Result<Option<String>> {
+        // The sinks of the admins also run while the users cannot be read.
+        if !sink.is_sink() || catalog.owner(Namespace::Relation, &sink.name).is_none() {
+            return Ok(None);
+        }
+        Ok(catalog.why_forbidden(sink, &self.planner.users.for_planner().await?))
+    }
+
+    /// Wakes the reconcilers of the sinks that must stop or may continue, and returns those that must stop.
+    pub(super) async fn wake_sinks(self: &Arc<Self>) -> Result<Vec<Arc<Build>>> {
+        let (snapshot, sinks) = {
+            let index = self.view_index().await?;
+            (Arc::clone(&index.snapshot), index.sinks())
+        };
+        let mut stopping = Vec::new();
+        for sink in sinks {
+            let why = self.why_forbidden(&sink, &snapshot.catalog).await?;
+            let build = sink.materialization().and_then(|record| self.views.newest(&record));
+            let Some(build) = build else { continue };
+            let known = if let Report::Forbidden(why) = build.report() { Some(why) } else { None };
+            if why != known {
+                build.wake.notify_one();
+                stopping.extend(why.map(|_| build));
+            }
+        }
+        Ok(stopping)
+    }
+
+    /// Waits until the sinks that have lost their privileges have stopped, so that they send no later write.
+    pub(in crate::script) async fn await_forbidden_sinks(self: &Arc<Self>) {
+        let stopped = async {
+            // A reconciler reports an error itself.
+            for build in self.wake_sinks().await.unwrap_or_default() {
+                let mut reports = build.report.subscribe();
+                let has_stopped = |report: &Report| matches!(report, Report::Forbidden(_));
+                let stopped = async { drop(reports.wait_for(has_stopped).await) };
+                build.removed.run_until_cancelled(stopped).await;
+            }
+        };
+        tokio::select! {
+            () = Box::pin(stopped) => {}
+            () = self.node.clock.sleep(STOP_TIMEOUT) => {}
+        }
+    }
+}
