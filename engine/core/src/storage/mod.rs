@@ -103,6 +103,9 @@ impl Storage {
 
     /// As [`Self::for_table`], but `references` gives the value of each option. It is asked again every
     /// few seconds and after a denial. An empty value counts as unset.
+    ///
+    /// It is for a table whose catalog names all files and orders the commits. So a bucket need not
+    /// support listings or conditional writes, and an object that seems to be missing is asked for again.
     #[doc(hidden)]
     #[must_use]
     pub fn for_table_with(
@@ -110,7 +113,7 @@ impl Storage {
         options: &BTreeMap<String, String>,
         references: Arc<dyn s3::References>,
     ) -> Self {
-        Self { s3: Some(S3Store::new(options, references)), ..self.clone() }
+        Self { s3: Some(S3Store::new(options, references).for_catalog()), ..self.clone() }
     }
 
     /// Returns S3 as the `s3.*` entries of `options` reach it. They may refer to the secrets in this

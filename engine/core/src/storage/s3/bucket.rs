@@ -29,6 +29,7 @@ use super::failure::final_status;
 use super::resolver::Resolver;
 use super::service::Service;
 use super::transport::{RETRIES, Transport};
+use super::usage::{Usage, get_named};
 use crate::sync::lock;
 
 /// Begins the name of the object on which conditional writes are tested.
@@ -48,6 +49,8 @@ struct Known {
     exists: OnceCell<()>,
     /// Whether writes need checksums. It is set once the probe has passed.
     needs_checksums: OnceCell<bool>,
+    /// The same for [`Usage::Catalog`], which has no probe. It is set by the first write.
+    catalog_needs_checksums: OnceCell<bool>,
 }
 
 impl Known {
@@ -57,7 +60,12 @@ impl Known {
             LazyLock::new(|| Mutex::new(LruCache::new(BUCKETS_MAX)));
         let create = || {
             let role = access.role()?;
-            Ok(Arc::new(Self { role, exists: OnceCell::new(), needs_checksums: OnceCell::new() }))
+            Ok(Arc::new(Self {
+                role,
+                exists: OnceCell::new(),
+                needs_checksums: OnceCell::new(),
+                catalog_needs_checksums: OnceCell::new(),
+            }))
         };
         lock(&BUCKETS).try_get_or_insert((access.clone(), name.to_owned()), create).cloned()
     }
@@ -97,6 +105,7 @@ pub(super) struct Bucket {
     /// On Azure, the client for copies and deletions.
     blobs: Option<Blobs>,
     known: Arc<Known>,
+    usage: Usage,
 }
 
 impl fmt::Debug for Bucket {
@@ -113,7 +122,12 @@ impl fmt::Display for Bucket {
 
 impl Bucket {
     /// Creates a client for a bucket. It makes no request and opens no connection.
-    pub(super) fn open(access: &Access, resolver: &Arc<Resolver>, name: &str) -> Result<Arc<Self>> {
+    pub(super) fn open(
+        access: &Access,
+        resolver: &Arc<Resolver>,
+        name: &str,
+        usage: Usage,
+    ) -> Result<Arc<Self>> {
         let service = resolver.service;
         let invalid = |reason: String| service.unusable(name, &reason);
         let known = Known::of(access, name).map_err(invalid)?;
@@ -143,7 +157,7 @@ impl Bucket {
                 (Arc::new(builder.with_http_connector(transport).build()?), None, None)
             }
         };
-        Ok(Arc::new(Self { client, service, name: name.to_owned(), builder, blobs, known }))
+        Ok(Arc::new(Self { client, service, name: name.to_owned(), builder, blobs, known, usage }))
     }
 
     /// Words the error of an action on a key.
@@ -159,6 +173,10 @@ impl Bucket {
             let meta =
                 self.client.head(key).await.map_err(|error| self.failed("read", key, error))?;
             options.range = (meta.size > *length).then(|| GetRange::Offset(meta.size - length));
+        }
+        if self.usage == Usage::Catalog {
+            let found = get_named(&*self.client, key, options).await;
+            return found.map_err(|error| self.failed("read", key, error));
         }
         let mut denials = 0;
         let error = loop {
@@ -217,6 +235,9 @@ impl Bucket {
         payload: PutPayload,
         mut options: PutOptions,
     ) -> Result<PutResult> {
+        if self.usage == Usage::Catalog {
+            return self.put_named(key, payload, options).await;
+        }
         let writer = self.writer(key).await?;
         if let (Service::Google, PutMode::Update(expected)) = (self.service, &mut options.mode) {
             expected.version = self.generation(key, expected.e_tag.as_deref()).await?;
@@ -306,17 +327,53 @@ impl Bucket {
         self.known.exists.get_or_try_init(check).await.copied()
     }
 
-    /// Returns the client for writes. Fails unless the service honours conditional writes, which is
-    /// tested once, beside `key`.
+    /// Returns the client with which to write `key`. For [`Usage::General`] it fails unless the service
+    /// honours conditional writes, which is tested once, beside `key`.
     pub(super) async fn writer(&self, key: &Path) -> Result<Arc<dyn Client>> {
-        let needs_checksums =
-            self.known.needs_checksums.get_or_try_init(|| self.probe(key)).await?;
+        let learned = &self.known.catalog_needs_checksums;
+        if self.usage == Usage::Catalog && !learned.initialized() {
+            // The caller replaces this empty object.
+            self.put_named(key, PutPayload::new(), PutOptions::default()).await?;
+        }
+        let needs_checksums = match learned.get().filter(|_| self.usage == Usage::Catalog) {
+            Some(needs_checksums) => needs_checksums,
+            None => self.known.needs_checksums.get_or_try_init(|| self.probe(key)).await?,
+        };
         if *needs_checksums { self.with_checksums() } else { Ok(Arc::clone(&self.client)) }
     }
 
     fn with_checksums(&self) -> Result<Arc<dyn Client>> {
         let Some(builder) = self.builder.clone() else { return Ok(Arc::clone(&self.client)) };
         Ok(Arc::new(builder.with_checksum_algorithm(Checksum::SHA256).build()?))
+    }
+
+    /// Writes an object without a probe. A bucket with Object Lock refuses a write without a checksum
+    /// as a bad request, and then gets checksums from now on.
+    async fn put_named(
+        &self,
+        key: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let learned = &self.known.catalog_needs_checksums;
+        let mut needs_checksums = learned.get() == Some(&true);
+        loop {
+            let client =
+                if needs_checksums { self.with_checksums()? } else { Arc::clone(&self.client) };
+            match client.put_opts(key, payload.clone(), options.clone()).await {
+                Ok(result) => {
+                    let _ = learned.set(needs_checksums);
+                    return Ok(result);
+                }
+                Err(error)
+                    if !needs_checksums
+                        && final_status(&error) == Some(StatusCode::BAD_REQUEST) =>
+                {
+                    needs_checksums = true;
+                }
+                Err(error) => return Err(self.failed("write", key, error)),
+            }
+        }
     }
 
     /// Tests conditional writes, and returns whether writes need checksums.

@@ -15,6 +15,11 @@ const STAND_IN: &str = ".unreadable-key-";
 /// Ends the name of the empty object by which Hadoop and EMR mark a directory.
 const FOLDER_SUFFIX: &str = "_$folder$";
 
+/// Stands for the empty segment between two slashes of a key that a catalog names. It is removed from
+/// the URL of each request.
+#[doc(hidden)]
+pub const EMPTY_SEGMENT: &str = ".rainstorm-empty-segment";
+
 /// Says why the object behind a stand-in cannot be read, and what to do.
 #[doc(hidden)]
 pub const UNREADABLE: &str = "its key has '//', a segment '.' or '..', or a control character; \

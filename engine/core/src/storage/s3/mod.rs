@@ -12,6 +12,7 @@
 //! - [`http`]: one request, and its timeouts
 //! - [`transport`]: which failures are retried
 //! - [`blobs`]: copies and deletions on Azure
+//! - [`usage`]: whether listings and conditional writes are needed
 //! - [`bucket`]: the requests to one bucket, each of which is safe to repeat
 //! - [`store`]: the object store over all buckets
 
@@ -29,6 +30,7 @@ mod resolver;
 mod service;
 mod store;
 mod transport;
+mod usage;
 mod writes;
 
 use std::sync::Arc;
@@ -43,7 +45,7 @@ pub use self::amazon::{OPTIONS, role_credentials};
 pub use self::failure::is_denied;
 pub use self::given::Options;
 #[doc(hidden)]
-pub use self::keys::{UNREADABLE, unreadable_path};
+pub use self::keys::{EMPTY_SEGMENT, UNREADABLE, unreadable_path};
 #[doc(hidden)]
 pub use self::resolver::References;
 pub use self::service::{SCHEMES, path_of, shown};

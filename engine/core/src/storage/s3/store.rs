@@ -18,6 +18,7 @@ use super::given::Options;
 use super::keys::{UNREADABLE, unreadable_path};
 use super::resolver::{References, Resolver};
 use super::service::Service;
+use super::usage::Usage;
 use crate::ErrorKind;
 
 /// The first segment of a qualified path on S3. `Path::from("s3://bucket/key")` has it.
@@ -36,6 +37,7 @@ pub struct S3Store {
     /// The service of the paths that are not qualified.
     service: Service,
     is_qualified: bool,
+    usage: Usage,
 }
 
 /// A path, split at its bucket.
@@ -50,7 +52,11 @@ impl S3Store {
     pub(in crate::storage) fn new(options: &Options, references: Arc<dyn References>) -> Self {
         let resolvers = Service::ALL
             .map(move |service| Arc::new(Resolver::new(service, options, Arc::clone(&references))));
-        Self { resolvers, service: Service::S3, is_qualified: false }
+        Self { resolvers, service: Service::S3, is_qualified: false, usage: Usage::General }
+    }
+
+    pub(in crate::storage) fn for_catalog(self) -> Self {
+        Self { usage: Usage::Catalog, ..self }
     }
 
     pub(in crate::storage) fn on(self, service: Service) -> Self {
@@ -88,7 +94,7 @@ impl S3Store {
             ErrorKind::Invalid => service.unusable(name, &error.to_string()),
             _ => service.transient(format!("cannot use {} '{name}': {error}", service.noun())),
         })?;
-        Bucket::open(&access, resolver, name)
+        Bucket::open(&access, resolver, name, self.usage)
     }
 
     /// Returns the number of segments before a path's key.

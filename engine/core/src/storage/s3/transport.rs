@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::access::{Access, Role};
 use super::failure::{Refusal, fatal, retryable};
 use super::http::{self, RUNTIME};
-use super::keys::{clean_listing, element};
+use super::keys::{EMPTY_SEGMENT, clean_listing, element};
 use super::resolver::Resolver;
 use super::service::Service;
 
@@ -60,6 +60,28 @@ impl HttpConnector for Transport {
 #[async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if !request.uri().path().contains(EMPTY_SEGMENT) {
+            return self.answer(request).await;
+        }
+        let response = self.answer(without(request.clone(), EMPTY_SEGMENT)?).await?;
+        if response.status() != StatusCode::NOT_FOUND || !request.method().is_safe() {
+            return Ok(response);
+        }
+        // Hadoop's file systems store such an object under the key with single slashes.
+        self.answer(without(request, &format!("{EMPTY_SEGMENT}/"))?).await
+    }
+}
+
+/// Removes a text from the URL of a request.
+fn without(mut request: HttpRequest, text: &str) -> Result<HttpRequest, HttpError> {
+    let url = request.uri().to_string().replace(text, "");
+    *request.uri_mut() =
+        url.parse().map_err(|_| fatal("the object's URL is invalid".to_owned()))?;
+    Ok(request)
+}
+
+impl Transport {
+    async fn answer(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let head = (request.method() == Method::HEAD).then(|| request.clone());
         let error = match self.attempt(request).await {
             Ok(response) => return Ok(response),
@@ -73,9 +95,7 @@ impl HttpService for Transport {
             _ => Err(error),
         }
     }
-}
 
-impl Transport {
     /// Sends a request. After a denial it reads the secrets again, and tries them if they have changed.
     async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let access = self.resolver.access().await.unwrap_or_else(|_| self.access.clone());

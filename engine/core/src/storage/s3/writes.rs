@@ -38,6 +38,10 @@ enum Encryption {
     S3,
     /// Without a key, the service uses the one that it manages.
     Kms(Option<String>),
+    /// Two layers of encryption with KMS. Only a catalog asks for it.
+    DualKms(Option<String>),
+    /// The key itself, in Base64. Only a catalog asks for it.
+    Customer(String),
 }
 
 impl Writes {
@@ -68,6 +72,9 @@ impl Writes {
         let kind = match &self.encryption {
             Encryption::Default => return builder,
             Encryption::Kms(Some(key)) => return builder.with_sse_kms_encryption(key),
+            Encryption::DualKms(Some(key)) => return builder.with_dsse_kms_encryption(key),
+            Encryption::Customer(key) => return builder.with_ssec_encryption(key),
+            Encryption::DualKms(None) => "aws:kms:dsse",
             Encryption::Kms(None) => "aws:kms",
             Encryption::S3 => "AES256",
         };
@@ -88,6 +95,8 @@ impl Encryption {
             (None | Some("none"), None) => Ok(Self::Default),
             (Some("sse-s3" | "aes256"), None) => Ok(Self::S3),
             (None | Some("sse-kms" | "aws:kms"), key) => Ok(Self::Kms(key)),
+            (Some("dsse-kms"), key) => Ok(Self::DualKms(key)),
+            (Some("custom"), Some(key)) => Ok(Self::Customer(key)),
             (Some("none" | "sse-s3" | "aes256"), Some(_)) => {
                 Err(format!("'{}' needs '{}' = 'sse-kms'", KMS_KEY.key, ENCRYPTION.key))
             }
