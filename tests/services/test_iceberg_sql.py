@@ -105,6 +105,16 @@ def test_views_follow_a_table_and_keep_their_columns(rainstorm, api):
     assert rows(api, "copied") == expected
 
 
+def test_identifier_fields_are_a_key_for_writers_but_not_for_readers(rainstorm):
+    rainstorm.sql(f"""{CATALOG}; CREATE TABLE lake.db.t {KEYED};
+        CREATE TABLE appending (id INT NOT NULL, n INT) WITH ({LAKE}, 'catalog-table' = 't');
+        INSERT INTO appending VALUES (1, 1), (1, 2), (2, 4)""")
+    rainstorm.sql(f"CREATE TABLE t WITH ({LAKE}); INSERT INTO t VALUES (2, 8)")
+    assert rainstorm.sql(f"""CREATE MATERIALIZED VIEW v AS SELECT * FROM t;
+        CREATE SINK s FROM t WITH ({LAKE});
+        SELECT SUM(n) AS n FROM v; SELECT COUNT(*) AS n FROM lake.db.s""") == [{"n": 11}, {"n": 2}]
+
+
 def test_a_sink_commits_at_its_interval_or_at_a_flush(rainstorm, api):
     create = f"CREATE OR REPLACE SINK s FROM v WITH ({LAKE}, 'sink.commit-interval' = '{{}}')"
     api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 0);

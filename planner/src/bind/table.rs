@@ -45,6 +45,12 @@ impl Binder<'_> {
         if let Some(interval) = self.context.session.settings.poll_interval_of_view() {
             catalog.follow(&mut table.options, interval);
         }
+        // A temporal join and the removal of repeated changes ask for the last row of each key.
+        let wants_last_rows =
+            self.versioned.contains(&table.name) || self.context.session.settings.repeats_changes();
+        if table.has_identifier_key() && table.emits_changes() && !wants_last_rows {
+            table.primary_key.clear();
+        }
         Arc::new(table)
     }
 

@@ -14,6 +14,7 @@ use crate::statement::Identity;
 
 const PREFIX: &str = "attribute ";
 const ENFORCED_KEY: &str = "attribute enforced key";
+const IDENTIFIER_KEY: &str = "attribute identifier key";
 const MUTABLE: &str = "attribute mutable";
 const DEFAULTS: &str = "attribute defaults";
 const IDENTITIES: &str = "attribute identities";
@@ -95,6 +96,16 @@ impl TableDefinition {
     #[doc(hidden)]
     pub fn set_enforced_key(&mut self, is_enforced: bool) {
         self.set_attribute(ENFORCED_KEY, is_enforced.then_some(&true));
+    }
+
+    /// Returns whether its PRIMARY KEY was not declared, but found in an external catalog. An INSERT
+    /// upserts by such a key, but other writers need not keep it unique.
+    pub(crate) fn has_identifier_key(&self) -> bool {
+        !self.primary_key.is_empty() && self.options.contains_key(IDENTIFIER_KEY)
+    }
+
+    pub(crate) fn set_identifier_key(&mut self, is_identifier: bool) {
+        self.set_attribute(IDENTIFIER_KEY, is_identifier.then_some(&true));
     }
 
     /// Returns whether its readers must expect retractions, because its rows are replaced by key, or

@@ -37,6 +37,9 @@ impl Definer<'_> {
         let mut errors = Vec::new();
         if !create.primary_key.is_empty() {
             table.primary_key = physical_names(&table, &create.primary_key, &mut errors);
+            if self.checked {
+                table.set_identifier_key(false);
+            }
         }
         if !create.partitioned_by.is_empty() {
             table.partitioned_by = physical_names(&table, &create.partitioned_by, &mut errors);

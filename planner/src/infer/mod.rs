@@ -163,7 +163,9 @@ pub(crate) fn add_described_columns(
         request.insert(PRIMARY_KEY.to_owned(), names.join(";"));
     }
     let found = scope::infer(&request).or_else(|error| external::as_written(table).ok_or(error));
-    add_found(table, found.map_err(|error| error.or_at(span))?, span)
+    add_found(table, found.map_err(|error| error.or_at(span))?, span)?;
+    table.set_identifier_key(table.table_catalog().is_some() && !table.primary_key.is_empty());
+    Ok(())
 }
 
 /// Adds the columns, the key and the options that another system has described.

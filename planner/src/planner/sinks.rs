@@ -81,6 +81,13 @@ impl ScriptPlanner<'_> {
         let mut keys =
             vec![if is_key_declared { names(&create.key) } else { view.table.primary_key.clone() }];
         keys.extend((!is_key_declared && !keys[0].is_empty()).then(Vec::new));
+        // A target that needs a key is written by the identifier fields of the input, as by an INSERT.
+        if let Some(Relation::Table(input)) = self.session.relation(&create.from.value)
+            && input.has_identifier_key()
+            && !is_key_declared
+        {
+            keys.push(input.primary_key.clone());
+        }
         let (mut record, mut first_error) = (view.record.clone(), None);
         let letters = create.options.iter().filter(|it| it.key == SINK_DEAD_LETTER_TABLE.key);
         let letters = letters.filter_map(|option| self.session.catalog.relation(&option.value));
