@@ -16,9 +16,9 @@ use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, Options};
 use rainstorm_formats::is_comparison;
 
 use crate::options::{
-    AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, MAINTENANCE, MONITOR_INTERVAL, NAME,
-    OPTIONS, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG, TAGS_UPSERTS, URI, Values,
-    WAREHOUSE,
+    AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, DEFAULT_DATABASE, MAINTENANCE,
+    MONITOR_INTERVAL, NAME, OPTIONS, PREFIX, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG,
+    TAGS_UPSERTS, URI, Values, WAREHOUSE,
 };
 use crate::{listing, options, sink, source};
 
@@ -90,10 +90,11 @@ impl Connector for Iceberg {
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {
         let place = |values: &Values| {
-            [URI, WAREHOUSE, DATABASE, TABLE].map(|option| {
+            let address = [URI, WAREHOUSE, PREFIX, TABLE].map(|option| {
                 let value = values.get(option.key).map(String::as_str).or(option.default);
                 value.map(|value| value.trim_end_matches('/').to_owned())
-            })
+            });
+            (address, options::database(&Options::new(values)).to_owned())
         };
         place(one) == place(other)
     }
@@ -104,12 +105,12 @@ impl Connector for Iceberg {
 
     fn identifies_data(&self, key: &str) -> bool {
         let options = [WAREHOUSE, DATABASE, TABLE, BRANCH, TAG, SNAPSHOT_ID, AS_OF, STREAMING];
-        options.iter().any(|option| option.matches(key))
+        options.iter().chain(&[PREFIX, DEFAULT_DATABASE]).any(|option| option.matches(key))
     }
 
     fn is_for_connection(&self, key: &str) -> bool {
         // The last two do not affect the rows either, so a sink continues when they change.
-        ![WAREHOUSE.key, CATALOG_TYPE.key].contains(&key)
+        ![WAREHOUSE.key, CATALOG_TYPE.key, PREFIX.key, DEFAULT_DATABASE.key].contains(&key)
             && CATALOG_OPTIONS
                 .iter()
                 .chain(&[MAINTENANCE, TAGS_UPSERTS])

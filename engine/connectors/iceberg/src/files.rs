@@ -1,5 +1,6 @@
 //! Access to the files of one table, by the URLs that its metadata has.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_core::storage::s3::EMPTY_SEGMENT;
 use rainstorm_core::storage::{Storage, is_system_path};
 use rainstorm_core::{Error, Result};
 
@@ -16,7 +18,10 @@ pub(crate) const CONCURRENCY: usize = 8;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Files {
-    storage: Storage,
+    /// The storage for each prefix of URLs. The longest prefix applies, and one is empty.
+    storages: Arc<BTreeMap<String, Storage>>,
+    /// Whether `//` is a part of an object's key. In a directory catalog it equals `/`, as in Hadoop.
+    keeps_slashes: bool,
     /// Where the table is.
     location: String,
     /// The location in its metadata, if the table has been moved or copied from there.
@@ -32,13 +37,25 @@ pub(crate) fn damaged(url: &str, reason: impl Display) -> Error {
 pub(crate) fn normalized(url: &str) -> String {
     let url = url.trim_end_matches('/');
     match url.split_once(':') {
-        _ if url.starts_with('/') => format!("file://{url}"),
-        Some((scheme @ ("file" | "sdfs"), path)) => {
-            format!("{scheme}:///{}", path.trim_start_matches('/'))
-        }
+        _ if url.starts_with('/') => single_slashes(&format!("file://{url}")),
+        Some((scheme @ ("file" | "sdfs"), path)) => single_slashes(&format!("{scheme}:///{path}")),
         Some(("s3a" | "s3n", path)) => format!("s3:{path}"),
         _ => url.to_owned(),
     }
+}
+
+/// Replaces each empty segment in the path of a URL, with the slash that follows it.
+fn replace_empty_segments(url: &str, replacement: &str) -> String {
+    let Some((scheme, path)) = url.split_once("://") else { return url.to_owned() };
+    let mut path = path.to_owned();
+    while path.contains("//") {
+        path = path.replace("//", &format!("/{replacement}"));
+    }
+    format!("{scheme}://{path}")
+}
+
+fn single_slashes(url: &str) -> String {
+    replace_empty_segments(url, "")
 }
 
 /// Returns the rest of a URL that is in a directory, with its leading slash.
@@ -47,11 +64,18 @@ fn below<'a>(url: &'a str, directory: &str) -> Option<&'a str> {
 }
 
 impl Files {
-    /// `recorded` is the location that the table's metadata names.
+    /// Returns the files of a table in a directory. `recorded` is the location that its metadata names.
     pub(crate) fn new(storage: &Storage, location: &str, recorded: &str) -> Self {
+        let [location, recorded] = [location, recorded].map(|url| single_slashes(&normalized(url)));
+        let moved_from = Some(recorded).filter(|recorded| *recorded != location);
+        let storages = Arc::new([(String::new(), storage.clone())].into());
+        Self { storages, keeps_slashes: false, location, moved_from }
+    }
+
+    /// Returns the files of a table in a REST catalog.
+    pub(crate) fn in_catalog(storages: BTreeMap<String, Storage>, location: &str) -> Self {
         let location = normalized(location);
-        let moved_from = Some(normalized(recorded)).filter(|recorded| *recorded != location);
-        Self { storage: storage.clone(), location, moved_from }
+        Self { storages: Arc::new(storages), keeps_slashes: true, location, moved_from: None }
     }
 
     /// Returns whether a file is in a directory.
@@ -61,10 +85,19 @@ impl Files {
 
     pub(crate) fn resolve(&self, url: &str) -> Result<(Arc<dyn ObjectStore>, Path)> {
         let mut url = normalized(url);
+        if !self.keeps_slashes {
+            url = single_slashes(&url);
+        }
         if let Some(rest) = self.moved_from.as_ref().and_then(|old| below(&url, old)) {
             url = format!("{}{rest}", self.location);
         }
-        let (store, path) = self.storage.resolve(&url)?;
+        // The URL may be that of a directory, and a prefix may end with a slash.
+        let directory = format!("{url}/");
+        let storage = self.storages.iter().rfind(|(prefix, _)| directory.starts_with(*prefix));
+        let (_, storage) =
+            storage.ok_or_else(|| Error::Internal(format!("'{url}' has no storage")))?;
+        let (store, path) =
+            storage.resolve(&replace_empty_segments(&url, &format!("{EMPTY_SEGMENT}/")))?;
         // Whoever can write a remote table must not get at the files of the nodes.
         let is_foreign =
             |scheme: &&str| url.starts_with(scheme) && !self.location.starts_with(scheme);
@@ -84,6 +117,15 @@ impl Files {
         match async { store.get(&path).await?.bytes().await }.await {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             read => read.map(Some).map_err(|error| Error::storage(format!("read '{url}'"), error)),
+        }
+    }
+
+    pub(crate) async fn exists(&self, url: &str) -> Result<bool> {
+        let (store, path) = self.resolve(url)?;
+        match store.head(&path).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(Error::storage(format!("look for '{url}'"), error)),
         }
     }
 

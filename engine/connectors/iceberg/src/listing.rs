@@ -6,7 +6,7 @@ use rainstorm_core::connector::{ConnectorContext, TableOptions};
 use rainstorm_core::option::Options;
 use rainstorm_core::{Error, Result};
 
-use crate::catalog::{TableHandle, connect};
+use crate::catalog::{Patience, TableHandle, connect};
 use crate::columns::sql_type;
 use crate::options::{TABLE, Values, Version};
 use crate::sink::Target;
@@ -33,7 +33,7 @@ pub(crate) async fn describe(values: &Values, context: &ConnectorContext) -> Res
     let handle =
         TableHandle::new(options.required(&TABLE, "a table without columns")?, values, context)?;
     let named = |error: Error| handle.named(&error);
-    let table = handle.load().await.map_err(named)?;
+    let table = handle.load_with(Patience::Short).await.map_err(named)?;
     let (_, schema) = table.at(&Version::of(&options)?).map_err(named)?;
     let mut found = InferredTable::default();
     found.columns = schema.fields.iter().map(|it| (it.name.clone(), sql_type(&it.kind))).collect();
@@ -53,7 +53,7 @@ pub(crate) async fn describe(values: &Values, context: &ConnectorContext) -> Res
 
 /// Creates an empty table. Returns false if it exists.
 pub(crate) async fn create(table: &TableOptions, context: &ConnectorContext) -> Result<bool> {
-    let target = Target::new(table, context)?;
+    let target = Target::new(table, None, context)?;
     if !target.stores_key() {
         return Err(Error::Invalid(
             "Iceberg cannot store a PRIMARY KEY with a float or a nested column; declare such a key on \
@@ -63,7 +63,8 @@ pub(crate) async fn create(table: &TableOptions, context: &ConnectorContext) -> 
     }
     let created = async {
         let handle = &target.handle;
-        Ok(handle.catalog.load(&handle.name).await?.is_none() && target.create().await?)
+        Ok(handle.catalog.load(&handle.name, Patience::None).await?.is_none()
+            && target.create().await?)
     };
     created.await.map_err(|error| target.handle.named(&error))
 }

@@ -15,6 +15,7 @@ use reqwest::{Method, RequestBuilder, StatusCode, Url, redirect};
 use serde_json::Value;
 use tokio::sync::{Mutex, OnceCell};
 
+use super::table::Patience;
 use crate::options::{
     self, AUDIENCE, AUTH_TYPE, CREDENTIAL, OAUTH_URI, SCOPE, SIGNING_KEYS, SIGNING_NAME,
     SIGNING_REGION, SIGV4, TOKEN, URI, Values,
@@ -133,6 +134,18 @@ impl Client {
             self.context.clock.sleep(pause).await;
         }
         self.call(Method::GET, url, Vec::new()).await
+    }
+
+    /// Like [`Self::get`], but asks again while the answer is 404.
+    pub(super) async fn get_patiently(&self, url: &Url, patience: Patience) -> Result<Answer> {
+        let mut pauses = patience.pauses();
+        loop {
+            let answer = self.get(url).await?;
+            match pauses.next().filter(|_| answer.status == StatusCode::NOT_FOUND) {
+                Some(pause) => self.context.clock.sleep(pause).await,
+                None => return Ok(answer),
+            }
+        }
     }
 
     pub(super) async fn post(&self, url: &Url, body: Value) -> Result<Answer> {

@@ -10,7 +10,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
 use serde_json::json;
 
-use super::table::{Catalog, Table, TableName};
+use super::table::{Catalog, Patience, Table, TableName};
 use crate::files::{Files, damaged};
 use crate::spec::metadata::Metadata;
 use crate::spec::partition::FIRST_PARTITION_FIELD;
@@ -104,7 +104,7 @@ impl Catalog for Directory {
         Ok(tables)
     }
 
-    async fn load(&self, name: &TableName) -> Result<Option<Table>> {
+    async fn load(&self, name: &TableName, _: Patience) -> Result<Option<Table>> {
         let Some(version) = self.versions(name).await?.pop() else {
             let folder = self.folder(name);
             if self.files.list(&folder, "0").await?.iter().any(|file| file.ends_with(SUFFIX)) {

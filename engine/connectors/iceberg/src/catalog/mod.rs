@@ -15,7 +15,7 @@ use rainstorm_core::{Error, ErrorKind, Result};
 
 use self::directory::Directory;
 use self::rest::Rest;
-pub(crate) use self::table::{Catalog, Table, TableName};
+pub(crate) use self::table::{Catalog, Patience, Table, TableName};
 use crate::options::{self, DATABASE, TABLE, Values};
 use crate::spec::update::Update;
 
@@ -48,7 +48,7 @@ impl TableHandle {
         context: &ConnectorContext,
     ) -> OptionResult<Self> {
         let options = Options::new(values);
-        let namespace = options.string(&DATABASE).unwrap_or_default().to_owned();
+        let namespace = options::database(&options).to_owned();
         let table = options.string(&TABLE).unwrap_or(table).to_owned();
         let is_name = |name: &str| !["", ".", ".."].contains(&name) && !name.contains('/');
         for (option, is_valid) in
@@ -63,7 +63,11 @@ impl TableHandle {
 
     /// Loads a table that must exist.
     pub(crate) async fn load(&self) -> Result<Table> {
-        let table = self.catalog.load(&self.name).await?;
+        self.load_with(Patience::Long).await
+    }
+
+    pub(crate) async fn load_with(&self, patience: Patience) -> Result<Table> {
+        let table = self.catalog.load(&self.name, patience).await?;
         table.ok_or_else(|| Error::Invalid("it does not exist".to_owned()))
     }
 

@@ -1,30 +1,31 @@
 //! The operations of Iceberg's REST catalog API.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::option::{OptionResult, Options};
 use rainstorm_core::storage::Storage;
+use rainstorm_core::sync::lock;
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use super::client::{Client, joined};
-use super::table::{Catalog, Table, TableName};
+use super::table::{Catalog, Patience, Table, TableName};
 use super::vended;
 use crate::files::{Files, damaged};
-use crate::options::{LOCATION, WAREHOUSE};
+use crate::options::{LOCATION, PREFIX, WAREHOUSE};
 use crate::spec::metadata::{MAIN, Metadata};
 use crate::spec::update::{NewTable, Update};
 
 pub(super) struct Rest {
     client: Arc<Client>,
     config: OnceCell<Config>,
-    /// The storage of the table, once that has been loaded.
-    storage: OnceLock<Storage>,
+    /// The storage for each prefix of URLs that the server has named. All URLs have the empty one.
+    storages: Mutex<BTreeMap<String, Storage>>,
 }
 
 /// What the server says about a warehouse.
@@ -48,7 +49,7 @@ impl Config {
 impl Rest {
     pub(super) fn new(options: Options, context: &ConnectorContext) -> OptionResult<Self> {
         let client = Arc::new(Client::new(options, context)?);
-        Ok(Self { client, config: OnceCell::new(), storage: OnceLock::new() })
+        Ok(Self { client, config: OnceCell::new(), storages: Mutex::default() })
     }
 
     async fn config(&self) -> Result<&Config> {
@@ -62,8 +63,15 @@ impl Rest {
             let setting = |key: &str| {
                 ["overrides", "defaults"].iter().find_map(|it| answer[it][key].as_str())
             };
+            let own = self.client.option(&PREFIX).await?;
+            let prefix =
+                answer["overrides"]["prefix"].as_str().or(own.as_deref()).or(setting("prefix"));
             // Both settings are escaped already.
-            root.set_path(&format!("{}/{}", root.path(), setting("prefix").unwrap_or_default()));
+            root.set_path(&format!(
+                "{}/{}",
+                root.path(),
+                prefix.unwrap_or_default().trim_matches('/')
+            ));
             let separator = setting("namespace-separator").unwrap_or("%1F");
             let separator =
                 percent_encoding::percent_decode_str(separator).decode_utf8_lossy().into();
@@ -87,14 +95,17 @@ impl Rest {
         }
     }
 
-    fn table(&self, config: &Config, url: Url, mut answer: Value) -> Result<Table> {
+    fn table(&self, config: &Config, url: &Url, mut answer: Value) -> Result<Table> {
         let file = answer["metadata-location"].as_str().unwrap_or(url.as_str()).to_owned();
-        let storage = self
-            .storage
-            .get_or_init(|| vended::storage(&self.client, url, &config.answer, &answer));
+        let mut storages = lock(&self.storages);
+        for prefix in vended::prefixes(&answer) {
+            storages.entry(prefix).or_insert_with_key(|prefix| {
+                vended::storage(&self.client, url, prefix, (&config.answer, &answer))
+            });
+        }
         let metadata =
             Metadata::parse(answer["metadata"].take()).map_err(|it| damaged(&file, it))?;
-        let files = Files::new(storage, &metadata.location, &metadata.location);
+        let files = Files::in_catalog(storages.clone(), &metadata.location);
         Ok(Table { metadata: metadata.into(), url: file, files })
     }
 }
@@ -113,13 +124,13 @@ impl Catalog for Rest {
         Ok(listed.iter().filter_map(|table| Some(table["name"].as_str()?.to_owned())).collect())
     }
 
-    async fn load(&self, name: &TableName) -> Result<Option<Table>> {
+    async fn load(&self, name: &TableName, patience: Patience) -> Result<Option<Table>> {
         let config = self.config().await?;
-        let answer = self.client.get(&config.table(name)).await?;
+        let answer = self.client.get_patiently(&config.table(name), patience).await?;
         if answer.is_missing() {
             return Ok(None);
         }
-        self.table(config, config.table(name), answer.json()?).map(Some)
+        self.table(config, &config.table(name), answer.json()?).map(Some)
     }
 
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool> {
@@ -157,17 +168,18 @@ impl Catalog for Rest {
         let request = json!({ "requirements": requirements(&base.metadata), "updates": updates });
         let answer = self.client.post(&config.table(name), request).await?;
         let is_conflict = match answer.status {
-            StatusCode::CONFLICT => true,
+            // After a 404, loading the table tells whether it is gone.
+            StatusCode::CONFLICT | StatusCode::NOT_FOUND => true,
             // A commit to a new branch takes a sequence number, and violates no requirement.
             StatusCode::BAD_REQUEST => {
-                self.load(name).await?.is_some_and(|now| now.url != base.url)
+                self.load(name, Patience::Long).await?.is_some_and(|now| now.url != base.url)
             }
             _ => false,
         };
         if is_conflict {
             return Ok(None);
         }
-        self.table(config, config.table(name), answer.json()?).map(Some)
+        self.table(config, &config.table(name), answer.json()?).map(Some)
     }
 }
 

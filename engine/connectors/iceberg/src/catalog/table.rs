@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use rainstorm_core::{Error, Result};
@@ -28,6 +29,30 @@ pub(crate) struct Table {
     pub(crate) files: Files,
 }
 
+/// How long a server is asked again if it does not find a table. Some answer 404 for a moment, such as
+/// while they replace the table's metadata.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Patience {
+    /// The table is created if it is missing.
+    None,
+    /// A statement names the table, and its user waits.
+    Short,
+    /// The table has existed.
+    Long,
+}
+
+impl Patience {
+    /// Returns the pauses between the requests.
+    pub(super) fn pauses(self) -> impl Iterator<Item = Duration> {
+        let milliseconds: &[u64] = match self {
+            Self::None => &[],
+            Self::Short => &[50, 100, 250],
+            Self::Long => &[50, 100, 250, 600, 1000, 2000, 4000],
+        };
+        milliseconds.iter().copied().map(Duration::from_millis)
+    }
+}
+
 /// A client of a catalog. It loads only one table in its life, and keeps that table's credentials.
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
@@ -36,7 +61,7 @@ pub(crate) trait Catalog: Send + Sync {
     async fn tables(&self, namespace: &str) -> Result<Vec<String>>;
 
     /// Returns the current version of a table, or `None` if there is no such table.
-    async fn load(&self, name: &TableName) -> Result<Option<Table>>;
+    async fn load(&self, name: &TableName, patience: Patience) -> Result<Option<Table>>;
 
     /// Creates a table, and its namespace if necessary. Returns false if the table exists.
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool>;

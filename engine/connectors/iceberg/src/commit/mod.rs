@@ -1,8 +1,7 @@
 //! Turns the [segments](segment) that writers have staged into a [`snapshot`]. [`upsert`] finds the rows
-//! that they replace, with the help of the [`index`], and [`progress`] makes the commit idempotent.
+//! that they replace, and [`progress`] makes the commit idempotent.
 
 pub(crate) mod foreign;
-pub(crate) mod index;
 pub(crate) mod progress;
 pub(crate) mod segment;
 pub(crate) mod snapshot;

@@ -34,9 +34,13 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    pub(crate) fn property(owner: &Owner) -> String {
+        format!("{PREFIX}{}", owner.0)
+    }
+
     /// Returns the progress of a sink, which is the default before its first commit.
     pub(crate) fn of(table: &Metadata, owner: &Owner) -> Result<Self> {
-        let key = format!("{PREFIX}{}", owner.0);
+        let key = Self::property(owner);
         let Some(json) = table.properties.get(&key) else { return Ok(Self::default()) };
         stored::decode(&format!("the property '{key}'"), json)
     }
@@ -51,7 +55,7 @@ impl Progress {
             table.properties.iter().filter(|(key, json)| key.starts_with(PREFIX) && is_old(json));
         let removals: Vec<_> = old.map(|(key, _)| key.clone()).collect();
         let removal = (!removals.is_empty()).then_some(Update::RemoveProperties { removals });
-        let updates = [(format!("{PREFIX}{}", owner.0), stored::encode(self))].into();
+        let updates = [(Self::property(owner), stored::encode(self))].into();
         removal.into_iter().chain([Update::SetProperties { updates }]).collect()
     }
 

@@ -21,3 +21,10 @@ pub(crate) struct Segment {
     /// A Parquet file with the keys to delete. It does not become a part of the table.
     pub(crate) deleted_keys: Option<ContentFile>,
 }
+
+impl Segment {
+    /// Returns the URLs of all its files.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &String> {
+        self.files.iter().map(Arc::as_ref).chain(&self.deleted_keys).map(|file| &file.path)
+    }
+}

@@ -14,12 +14,16 @@ use crate::scan::plan::{self, FileTask, ManifestCache};
 use crate::spec::manifest::{self, Content, ContentFile, Entry, FileKey, Status};
 use crate::spec::manifest_list::{self, Manifest};
 use crate::spec::metadata::{MAIN, Metadata, Operation, Properties, Reference, Snapshot};
+use crate::spec::schema::Type;
 use crate::spec::update::Update;
 use crate::write::names::Names;
 
 const MANIFEST_ENTRIES_MAX: usize = 2000;
-/// Manifests that are less than half full are merged when a spec has this many of one content.
+/// Manifests that are less than half full are merged when a spec has this many of one content, unless
+/// the table's properties say otherwise.
 const SMALL_MANIFESTS_MAX: usize = 4;
+const MERGES: &str = "commit.manifest-merge.enabled";
+const MERGE_COUNT: &str = "commit.manifest.min-count-to-merge";
 
 /// The data files and delete files that a snapshot adds and removes.
 #[derive(Debug, Default)]
@@ -165,30 +169,27 @@ impl<'a> Base<'a> {
     ) -> Result<BTreeMap<Group, Vec<Entry>>> {
         let removed: HashSet<FileKey> = changes.removed.iter().map(|file| file.key()).collect();
         let mut groups = BTreeMap::<Group, Vec<Entry>>::new();
-        if merges || !removed.is_empty() {
+        let crowded = if merges { self.crowded_groups() } else { HashSet::new() };
+        if !removed.is_empty() {
             self.cache.load(self.table, &self.manifests).await?;
-            let group = |manifest: &Manifest| (manifest.has_deletes, manifest.spec_id);
-            let is_small =
-                |it: &Manifest| merges && self.cache.entries(it).len() < MANIFEST_ENTRIES_MAX / 2;
-            let mut small = BTreeMap::<Group, usize>::new();
-            for manifest in self.manifests.iter().filter(|manifest| is_small(manifest)) {
-                *small.entry(group(manifest)).or_default() += 1;
-            }
-            let is_removed = |entry: &Entry| removed.contains(&entry.file.key());
-            let is_rewritten = |it: &mut Manifest| {
-                (is_small(it) && small[&group(it)] >= SMALL_MANIFESTS_MAX)
-                    || self.cache.entries(it).iter().any(is_removed)
-            };
-            for manifest in self.manifests.extract_if(.., is_rewritten) {
-                let entries = self.cache.entries(&manifest).iter().cloned().map(|entry| {
-                    if is_removed(&entry) {
-                        Entry { status: Status::Deleted, snapshot_id: snapshot.id, ..entry }
-                    } else {
-                        Entry { status: Status::Existing, ..entry }
-                    }
-                });
-                groups.entry(group(&manifest)).or_default().extend(entries);
-            }
+        }
+        self.cache.retain(&self.manifests);
+        let is_removed = |entry: &Entry| removed.contains(&entry.file.key());
+        let is_rewritten = |manifest: &mut Manifest| {
+            (is_small(manifest) && crowded.contains(&group_of(manifest)))
+                || (!removed.is_empty() && self.cache.entries(manifest).iter().any(is_removed))
+        };
+        let rewritten: Vec<_> = self.manifests.extract_if(.., is_rewritten).collect();
+        self.cache.add(self.table, &rewritten).await?;
+        for manifest in rewritten {
+            let entries = self.cache.entries(&manifest).iter().cloned().map(|entry| {
+                if is_removed(&entry) {
+                    Entry { status: Status::Deleted, snapshot_id: snapshot.id, ..entry }
+                } else {
+                    Entry { status: Status::Existing, ..entry }
+                }
+            });
+            groups.entry(group_of(&manifest)).or_default().extend(entries);
         }
         let Snapshot { id: snapshot_id, sequence_number, .. } = *snapshot;
         for file in &changes.added {
@@ -201,6 +202,33 @@ impl<'a> Base<'a> {
         }
         Ok(groups)
     }
+
+    /// Returns the groups whose small manifests are merged.
+    fn crowded_groups(&self) -> HashSet<Group> {
+        let table = &self.table.metadata;
+        let mut small = BTreeMap::<Group, usize>::new();
+        for manifest in self.manifests.iter().filter(|manifest| is_small(manifest)) {
+            *small.entry(group_of(manifest)).or_default() += 1;
+        }
+        let count_min = table.property(MERGE_COUNT).unwrap_or(SMALL_MANIFESTS_MAX).max(2);
+        // The column of an earlier spec may be gone from all schemas, or have a type that we cannot write.
+        let can_encode = |id| {
+            let types = table.spec(id).and_then(|spec| table.partition_types(spec));
+            types.is_ok_and(|types| !types.iter().any(|kind| matches!(kind, Type::Fixed(_))))
+                || id == table.default_spec_id
+        };
+        let is_enabled = table.property(MERGES) != Some(false);
+        small.retain(|(_, spec), count| is_enabled && *count >= count_min && can_encode(*spec));
+        small.into_keys().collect()
+    }
+}
+
+fn group_of(manifest: &Manifest) -> Group {
+    (manifest.has_deletes, manifest.spec_id)
+}
+
+fn is_small(manifest: &Manifest) -> bool {
+    manifest.live_files().is_some_and(|count| count < MANIFEST_ENTRIES_MAX as u64 / 2)
 }
 
 /// Gives row ids to the data manifests that have none, and returns how many that takes.

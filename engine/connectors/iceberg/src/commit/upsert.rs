@@ -7,12 +7,13 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rainstorm_core::{Error, Result};
 use roaring::RoaringBitmap;
 
-use super::index::{FileNumber, KeyIndex};
 use super::segment::Segment;
 use super::snapshot::FileChanges;
 use crate::catalog::Table;
 use crate::files::CONCURRENCY;
-use crate::scan::deletes::{after_position_deletes, key_fields, read_keys};
+use crate::scan::deletes::after_position_deletes;
+use crate::scan::equality::{key_fields, read_keys};
+use crate::scan::index::{FileNumber, KeyIndex};
 use crate::scan::plan::FileTask;
 use crate::spec::manifest::{Content, ContentFile};
 use crate::write::deletes;
@@ -69,7 +70,8 @@ async fn find_replaced(
     let key = key_fields(table, &segments[0].key)
         .ok_or_else(|| Error::Invalid("a column of the sink's key was dropped".to_owned()))?;
     let all = tasks.iter().map(|task| &task.file).chain(segments.iter().flat_map(|it| &it.files));
-    index.retain(&key, &all.map(|file| file.path.as_str()).collect());
+    index.set_key(&key);
+    index.retain(&all.map(|file| file.path.as_str()).collect());
     let mut files = BTreeMap::new();
     for task in tasks {
         let number = match index.number_of(&task.file.path) {
@@ -88,7 +90,7 @@ async fn find_replaced(
         let mut sorted = keys.concat();
         sorted.sort_unstable();
         // After a conflict the index also has this segment and later ones, which `files` lacks so far.
-        index.find(&sorted, |number, position| {
+        index.find(&sorted, |_, number, position| {
             files.entry(number).and_modify(|file| _ = file.rows.insert(position));
         })?;
         for (file, keys) in segment.files.iter().zip(keys) {

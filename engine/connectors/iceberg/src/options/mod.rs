@@ -60,6 +60,12 @@ pub(crate) fn commit_interval(values: &Values) -> OptionResult<Duration> {
     Ok(Options::new(values).duration(&COMMIT_INTERVAL)?.unwrap_or_default())
 }
 
+/// Returns the namespace of a table.
+pub(crate) fn database(options: &Options) -> &str {
+    let default = options.string(&DEFAULT_DATABASE).filter(|_| !options.is_set(&DATABASE));
+    default.or(options.string(&DATABASE)).unwrap_or_default()
+}
+
 /// Returns the warehouse of a directory catalog, or `None` for a REST catalog.
 pub(crate) fn directory(options: &Options) -> OptionResult<Option<&str>> {
     let by_class =
@@ -78,7 +84,7 @@ pub(crate) fn directory(options: &Options) -> OptionResult<Option<&str>> {
         }
         return Ok(None);
     }
-    if let Some(option) = [URI, LOCATION].iter().find(|option| options.is_set(option)) {
+    if let Some(option) = [URI, LOCATION, PREFIX].iter().find(|option| options.is_set(option)) {
         return Err(options.error(option, "is only for a REST catalog"));
     }
     let warehouse = options.required(&WAREHOUSE, "a catalog without a 'uri'")?;

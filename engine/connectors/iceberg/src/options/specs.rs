@@ -21,6 +21,12 @@ pub(crate) const CATALOG_IMPL: OptionSpec =
 pub(crate) const URI: OptionSpec = string("uri", "The URL of a REST catalog, without `/v1`.");
 pub(crate) const WAREHOUSE: OptionSpec =
     string("warehouse", "The directory of the databases, or the warehouse of a REST catalog.");
+pub(crate) const PREFIX: OptionSpec = string(
+    "prefix",
+    "The path after `/v1` in the URLs of a REST catalog, unless the server overrides it.",
+);
+pub(crate) const DEFAULT_DATABASE: OptionSpec =
+    string("default-database", "The namespace of the tables that have no `catalog-database`.");
 pub(crate) const TOKEN: OptionSpec = string("token", "A bearer token for the catalog.").secret();
 pub(crate) const CREDENTIAL: OptionSpec =
     string("credential", "An OAuth2 client as `id:secret`.").secret();
@@ -103,7 +109,7 @@ pub(crate) const REPLACE_ROWS: OptionSpec = OptionSpec::new(
 pub(crate) const MAINTENANCE: OptionSpec = OptionSpec::new(
     "sink.maintenance",
     Boolean,
-    "Compact files, merge manifests and expire snapshots. It is on for tables that Rainstorm created.",
+    "Compact files and expire snapshots. It is on for tables that Rainstorm created. `false` also stops the merging of manifests.",
 );
 pub(crate) const TAGS_UPSERTS: OptionSpec = OptionSpec::new(
     "sink.tag-upserts",
@@ -152,7 +158,8 @@ pub(crate) const SIGNING_KEYS: [(OptionSpec, &str); 3] = [
 
 /// The options that say how to reach a catalog and its files.
 pub(crate) static CATALOG_OPTIONS: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| {
-    let mut all = vec![CATALOG_TYPE, CATALOG_IMPL, URI, WAREHOUSE, TOKEN, CREDENTIAL, OAUTH_URI];
+    let mut all = vec![CATALOG_TYPE, CATALOG_IMPL, URI, WAREHOUSE, PREFIX, DEFAULT_DATABASE];
+    all.extend([TOKEN, CREDENTIAL, OAUTH_URI]);
     all.extend([SCOPE, AUDIENCE, string("header.*", "A header of each request.").secret()]);
     all.extend([AUTH_TYPE, SIGV4, SIGNING_NAME, SIGNING_REGION]);
     all.extend(SIGNING_KEYS.iter().chain(&STORAGE_ALIASES).map(|pair| pair.0));

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
-use rainstorm_core::{Error, Result};
+use rainstorm_core::Result;
 
 use crate::catalog::Table;
 use crate::digest::{Digest, digests, encode_rows, hash};
 use crate::scan::deletes::Deletes;
-use crate::scan::plan::{FileTask, ManifestCache, live_manifests};
+use crate::scan::plan::{FileTask, ManifestCache};
 use crate::scan::reader::{Portion, Selection};
-use crate::spec::manifest::{ContentFile, Status};
-use crate::spec::metadata::{Operation, Snapshot, SnapshotId};
+use crate::spec::manifest::ContentFile;
+use crate::spec::metadata::Snapshot;
 
 /// A snapshot that changes more rows is not searched for rows that it only copies.
 const NETTED_ROWS_MAX: u64 = 4 << 20;
@@ -32,32 +32,31 @@ impl Change {
     }
 }
 
-fn or_all(rows: Option<BooleanBuffer>, file: &ContentFile) -> BooleanBuffer {
+pub(super) fn or_all(rows: Option<BooleanBuffer>, file: &ContentFile) -> BooleanBuffer {
     rows.unwrap_or_else(|| BooleanBuffer::new_set(file.rows as usize))
 }
 
-/// Returns the changes that lead from one snapshot to another, with all retractions first. `None`
-/// stands for no rows.
-pub(crate) async fn between(
+/// Leaves out the rows that changes only copy, and puts the retractions first. `is_compaction` is a
+/// hint that all rows are copies.
+pub(super) async fn net(
     table: &Table,
-    (from, to): (Option<SnapshotId>, Option<&Snapshot>),
     selection: &Selection,
-    cache: &mut ManifestCache,
+    mut changes: Vec<Change>,
+    is_compaction: bool,
 ) -> Result<Vec<Change>> {
-    // These two need nothing of their parent, which may have expired.
-    match to.filter(|to| from.is_some() && to.parent == from).map(|to| (to, to.operation())) {
-        Some((_, Operation::Replace)) => return Ok(Vec::new()),
-        Some((to, Operation::Append)) => return appended(table, to).await,
-        _ => {}
-    }
-    let from = from.map(|id| table.metadata.snapshot(id).ok_or_else(|| expired(id))).transpose()?;
-    let before = cache.tasks(table, from).await?;
-    let after = cache.tasks(table, to).await?;
-    let mut changes = difference(&Deletes::new(table), &before, &after).await?;
+    changes.retain(|change| change.count() > 0);
     changes.sort_by_key(|change| change.weight);
-    let has_both = [-1, 1].iter().all(|weight| changes.iter().any(|it| it.weight == *weight));
-    let is_small = changes.iter().map(Change::count).sum::<u64>() <= NETTED_ROWS_MAX;
-    if has_both && is_small {
+    let [retracted, inserted] = [-1, 1].map(|weight| {
+        changes.iter().filter(|change| change.weight == weight).map(Change::count).sum::<u64>()
+    });
+    let is_small = retracted + inserted <= NETTED_ROWS_MAX;
+    if retracted == inserted
+        && (is_compaction || !is_small)
+        && cancel_out(table, selection, &changes).await?
+    {
+        return Ok(Vec::new());
+    }
+    if is_small && retracted > 0 && inserted > 0 {
         cancel_copies(table, selection, &mut changes).await?;
     }
     Ok(changes)
@@ -71,39 +70,29 @@ pub(crate) async fn have_rows_of(
 ) -> Result<bool> {
     let before = ManifestCache::default().tasks(table, Some(snapshot)).await?;
     let selection = Selection::exact(table.metadata.schema().fields.clone(), Vec::new());
+    cancel_out(table, &selection, &difference(&Deletes::new(table), &before, tasks).await?).await
+}
+
+/// Returns whether changes insert exactly the rows that they retract. It needs no memory for the rows.
+async fn cancel_out(table: &Table, selection: &Selection, changes: &[Change]) -> Result<bool> {
     let mut sums = [0; 2];
-    for Change { file, rows, weight } in difference(&Deletes::new(table), &before, tasks).await? {
-        let sum = &mut sums[usize::from(weight > 0)];
-        let mut file = selection.open(table, &file, rows, Portion::WHOLE).await?;
+    for Change { file, rows, weight } in changes {
+        let sum = &mut sums[usize::from(*weight > 0)];
+        let mut file = selection.open(table, file, rows.clone(), Portion::WHOLE).await?;
         while let Some(rows) = file.next().await? {
-            *sum = encode_rows(rows.columns())?
-                .iter()
-                .map(|row| hash(row.data()))
-                .fold(*sum, Digest::wrapping_add);
+            *sum = if rows.num_columns() == 0 {
+                *sum + rows.num_rows() as Digest
+            } else {
+                let rows = encode_rows(rows.columns())?;
+                rows.iter().map(|row| hash(row.data())).fold(*sum, Digest::wrapping_add)
+            };
         }
     }
     Ok(sums[0] == sums[1])
 }
 
-fn expired(id: SnapshotId) -> Error {
-    Error::Invalid(format!(
-        "snapshot {id} has expired, so the changes after it are unknown; read the table again with \
-         REFRESH MATERIALIZED VIEW or a job without a checkpoint, and let its writers keep snapshots \
-         for longer"
-    ))
-}
-
-async fn appended(table: &Table, snapshot: &Snapshot) -> Result<Vec<Change>> {
-    let mut manifests = live_manifests(table, Some(snapshot)).await?;
-    manifests.retain(|manifest| manifest.added_by == snapshot.id && !manifest.has_deletes);
-    let mut own = ManifestCache::default();
-    own.load(table, &manifests).await?;
-    let entries = manifests.iter().flat_map(|manifest| own.entries(manifest));
-    let added = entries.filter(|it| it.status == Status::Added && it.snapshot_id == snapshot.id);
-    Ok(added.map(|it| Change { file: Arc::clone(&it.file), rows: None, weight: 1 }).collect())
-}
-
-async fn difference(
+/// Returns the rows by which some data files, with their deletes, differ from others.
+pub(super) async fn difference(
     deletes: &Deletes,
     before: &[FileTask],
     after: &[FileTask],

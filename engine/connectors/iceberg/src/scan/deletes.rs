@@ -1,7 +1,8 @@
 //! Turns all three kinds of deletes into one bit for each row of a data file.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::collections::HashSet;
+use std::fmt;
+use std::sync::Arc;
 
 use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::BooleanBuffer;
@@ -10,19 +11,17 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
 use rainstorm_core::Result;
-use rainstorm_core::sync::lock;
+use tokio::sync::RwLock;
 
+use super::equality::{KeyIndexes, KeyedDeletes, by_key, read_keys};
 use super::plan::FileTask;
 use super::reader::{Portion, Selection};
 use crate::catalog::Table;
-use crate::digest::{Digest, digests};
+use crate::digest::Digest;
 use crate::files::damaged;
 use crate::spec::deletion_vector;
 use crate::spec::manifest::{Content, ContentFile};
-use crate::spec::schema::{FILE_PATH, Field, FieldId, POSITION, Type};
-
-/// The most keys of equality deletes that are kept for other data files.
-const CACHED_KEYS_MAX: usize = 8 << 20;
+use crate::spec::schema::{FILE_PATH, Field, POSITION, Type};
 
 /// Returns the columns of a position delete file.
 pub(crate) fn position_fields() -> Vec<Field> {
@@ -32,30 +31,23 @@ pub(crate) fn position_fields() -> Vec<Field> {
     ]
 }
 
-/// Returns the columns with these ids, if all are or were at the top level of the table.
-pub(crate) fn key_fields(table: &Table, ids: &[FieldId]) -> Option<Vec<Field>> {
-    let columns = || table.metadata.recent_schemas().flat_map(|schema| &schema.fields);
-    let field = |id: &FieldId| {
-        let mut field = columns().find(|field| field.id == *id)?.clone();
-        field.required = false;
-        Some(field)
-    };
-    ids.iter().map(field).collect()
-}
-
-/// Returns the digest of the key of each row of a file.
-pub(crate) async fn read_keys(
+/// Returns a copy of a position delete file for each data file that it names.
+pub(super) async fn by_data_file(
     table: &Table,
-    file: &ContentFile,
-    key: &[Field],
-) -> Result<Vec<Digest>> {
-    let selection = Selection::exact(key.to_vec(), Vec::new());
-    let mut rows = selection.open(table, file, None, Portion::WHOLE).await?;
-    let mut keys = Vec::new();
-    while let Some(batch) = rows.next().await? {
-        keys.extend(digests(batch.columns())?);
+    delete: &Arc<ContentFile>,
+) -> Result<Vec<Arc<ContentFile>>> {
+    if delete.referenced_file.is_some() {
+        return Ok(vec![Arc::clone(delete)]);
     }
-    Ok(keys)
+    let selection = Selection::exact(position_fields()[..1].to_vec(), Vec::new());
+    let mut rows = selection.open(table, delete, None, Portion::WHOLE).await?;
+    let mut paths = HashSet::new();
+    while let Some(batch) = rows.next().await? {
+        let distinct: HashSet<_> = batch.column(0).as_string_view().iter().flatten().collect();
+        paths.extend(distinct.into_iter().map(str::to_owned));
+    }
+    let copy = |path| ContentFile { referenced_file: Some(path), ..ContentFile::clone(delete) };
+    Ok(paths.into_iter().map(copy).map(Arc::new).collect())
 }
 
 /// Returns a bit for each row, which is set unless a position delete or a vector removes the row.
@@ -97,17 +89,20 @@ pub(crate) async fn after_position_deletes(
     Ok(live)
 }
 
-/// Applies the deletes of one version of a table.
-#[derive(Debug)]
+/// Applies the deletes of a table. It reads each file of equality deletes only once.
 pub(crate) struct Deletes {
     pub(crate) table: Table,
-    /// The keys of equality delete files, by path.
-    keys: Mutex<HashMap<String, Arc<Vec<Digest>>>>,
+    deleted_keys: RwLock<KeyIndexes>,
 }
 
 impl Deletes {
     pub(crate) fn new(table: &Table) -> Self {
-        Self { table: table.clone(), keys: Mutex::default() }
+        Self { table: table.clone(), deleted_keys: RwLock::default() }
+    }
+
+    /// Forgets all delete files but these.
+    pub(super) fn retain(&mut self, paths: &HashSet<&str>) {
+        self.deleted_keys.get_mut().retain(paths);
     }
 
     /// Returns which rows of a file are not deleted, or `None` if it has no deletes.
@@ -116,44 +111,40 @@ impl Deletes {
             return Ok(None);
         }
         let mut live = after_position_deletes(&self.table, task).await?;
-        let mut by_key = BTreeMap::<_, Vec<_>>::new();
-        for delete in task.deletes.iter().filter(|it| it.content == Content::EqualityDeletes) {
-            by_key
-                .entry(delete.equality_ids.as_deref().unwrap_or_default())
-                .or_default()
-                .push(delete);
-        }
-        for (ids, files) in by_key {
-            let key =
-                key_fields(&self.table, ids).filter(|key| !key.is_empty()).ok_or_else(|| {
-                    damaged(
-                        &files[0].path,
-                        "equality deletes are only supported on top-level columns",
-                    )
-                })?;
-            let mut deleted = hashbrown::HashSet::<Digest>::new();
-            for file in files {
-                deleted.extend(&*self.deleted_keys(file, &key).await?);
-            }
-            for (row, digest) in read_keys(&self.table, &task.file, &key).await?.iter().enumerate()
-            {
-                if deleted.contains(digest) {
-                    live.set_bit(row, false);
-                }
+        for deletes in by_key(&self.table, &task.deletes)? {
+            let keys = read_keys(&self.table, &task.file, &deletes.key).await?;
+            let deleted = self.deleted_among(keys.clone(), &deletes).await?;
+            for (row, _) in keys.iter().enumerate().filter(|(_, key)| deleted.contains(*key)) {
+                live.set_bit(row, false);
             }
         }
         Ok(Some(live.finish()))
     }
 
-    async fn deleted_keys(&self, file: &ContentFile, key: &[Field]) -> Result<Arc<Vec<Digest>>> {
-        if let Some(keys) = lock(&self.keys).get(&file.path) {
-            return Ok(Arc::clone(keys));
+    /// Returns those keys that one of the delete files has.
+    async fn deleted_among(
+        &self,
+        mut keys: Vec<Digest>,
+        KeyedDeletes { key, files }: &KeyedDeletes<'_>,
+    ) -> Result<hashbrown::HashSet<Digest>> {
+        keys.sort_unstable();
+        let mut indexes = self.deleted_keys.write().await;
+        indexes.add(&self.table, key, files).await?;
+        let indexes = indexes.downgrade();
+        let mut deleted = hashbrown::HashSet::new();
+        if let Some(index) = indexes.get(key) {
+            let applying: hashbrown::HashSet<_> =
+                files.iter().filter_map(|file| index.number_of(&file.path)).collect();
+            index.find(&keys, |key, file, _| {
+                deleted.extend(applying.contains(&file).then_some(key));
+            })?;
         }
-        let keys = Arc::new(read_keys(&self.table, file, key).await?);
-        let mut cached = lock(&self.keys);
-        if cached.values().map(|keys| keys.len()).sum::<usize>() + keys.len() <= CACHED_KEYS_MAX {
-            cached.insert(file.path.clone(), Arc::clone(&keys));
-        }
-        Ok(keys)
+        Ok(deleted)
+    }
+}
+
+impl fmt::Debug for Deletes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Deletes").field(&self.table.url).finish()
     }
 }

@@ -18,6 +18,7 @@ use crate::spec::partition::Transform;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct FileTask {
     pub(crate) file: Arc<ContentFile>,
+    /// They are sorted by their keys.
     pub(crate) deletes: Vec<Arc<ContentFile>>,
 }
 
@@ -63,8 +64,18 @@ fn cache_key(manifest: &Manifest) -> CacheKey {
 impl ManifestCache {
     /// Reads these manifests unless they are cached, and forgets all others.
     pub(crate) async fn load(&mut self, table: &Table, manifests: &[Manifest]) -> Result<()> {
+        self.retain(manifests);
+        self.add(table, manifests).await
+    }
+
+    /// Forgets all manifests but these.
+    pub(crate) fn retain(&mut self, manifests: &[Manifest]) {
         let wanted: HashSet<_> = manifests.iter().map(cache_key).collect();
         self.0.retain(|key, _| wanted.contains(key));
+    }
+
+    /// Reads these manifests unless they are cached.
+    pub(crate) async fn add(&mut self, table: &Table, manifests: &[Manifest]) -> Result<()> {
         let missing: Vec<_> =
             manifests.iter().filter(|it| !self.0.contains_key(&cache_key(it))).collect();
         let reads: Vec<_> = missing.iter().map(|manifest| entries(table, manifest)).collect();
@@ -102,8 +113,10 @@ impl ManifestCache {
 
 /// Assigns delete files to data files. The oldest data files come first.
 pub(crate) fn tasks(files: &[Arc<ContentFile>], table: &Metadata) -> Vec<FileTask> {
-    let (mut data, deletes): (Vec<_>, Vec<_>) =
+    let (mut data, mut deletes): (Vec<_>, Vec<_>) =
         files.iter().partition(|it| it.content == Content::Data);
+    // The deletes of each task then consist of three sorted runs.
+    deletes.sort_by(|one, other| one.key().cmp(&other.key()));
     let mut by_file = HashMap::<_, Vec<_>>::new();
     let mut by_partition = HashMap::<_, Vec<_>>::new();
     let mut global = Vec::new();

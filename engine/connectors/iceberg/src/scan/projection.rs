@@ -7,29 +7,17 @@ use arrow::datatypes::{DataType, FieldRef, Time64MicrosecondType, TimeUnit};
 use arrow::error::ArrowError;
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use rainstorm_formats::{adapt, is_fine_time};
-use serde::Deserialize;
 use uuid::Uuid;
 
 use crate::columns::{child_arrays, child_fields, repeat, with_children};
 use crate::spec::datum::default_value;
 use crate::spec::manifest::ContentFile;
 use crate::spec::metadata::Metadata;
+use crate::spec::name_mapping::{self, MappedField, NAME_MAPPING};
 use crate::spec::partition::Transform;
 use crate::spec::schema::{Field, FieldId, Type};
 
 type Result<T> = std::result::Result<T, ArrowError>;
-
-const NAME_MAPPING: &str = "schema.name-mapping.default";
-
-/// Gives an id to a column of a file that was imported without ids.
-#[derive(Deserialize)]
-struct MappedField {
-    names: Vec<String>,
-    #[serde(rename = "field-id")]
-    id: Option<FieldId>,
-    #[serde(default)]
-    fields: Vec<Self>,
-}
 
 /// Where the values of a wanted field come from.
 #[derive(Debug)]
@@ -62,8 +50,7 @@ impl Projector<'_> {
     ) -> Result<Projection> {
         let mut mapping = Vec::new();
         if stored.iter().all(|field| id_of(field).is_none()) {
-            let json = self.table.properties.get(NAME_MAPPING);
-            mapping = json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
+            mapping = name_mapping::of(self.table).ok_or_else(|| {
                 ArrowError::SchemaError(format!(
                     "it has no field ids, and '{NAME_MAPPING}' is missing or invalid"
                 ))

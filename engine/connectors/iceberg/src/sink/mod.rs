@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_core::connector::outbox::{Checkpoint, TableCommit, TableCommitter};
+use rainstorm_core::connector::outbox::{Checkpoint, Staging, TableCommit, TableCommitter};
 use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter, TableOptions,
 };
@@ -38,8 +38,9 @@ pub(crate) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResul
     };
     let (table, table_schema) = (spec.table.clone(), Arc::clone(&spec.schema));
     let table = TableOptions { table, options, table_schema, partition_by, primary_key };
-    let target = Arc::new(Target::new(&table, context)?);
-    let committer = Mutex::new(Committer::new(&target, &table.options, spec.id, context)?);
+    let staging = Staging::find(&context.storage, spec.id);
+    let target = Arc::new(Target::new(&table, staging.as_ref(), context)?);
+    let committer = Mutex::new(Committer::new(&target, &table.options, staging, context)?);
     Ok(Arc::new(IcebergSink { id: spec.id, target, committer }))
 }
 

@@ -1,8 +1,10 @@
-//! What a committer keeps in the job's checkpoint store.
+//! What a sink keeps in the job's checkpoint store.
 //!
 //! ```text
+//! outbox/SINK/schema/columns                the field ids of the sink's columns
 //! outbox/SINK/OWNER/GENERATION.CHECKPOINT   segments that wait for the commit interval
 //! outbox/SINK/OWNER/table                   the table of the first commit, and its time
+//! outbox/SINK/OWNER/committed               exists once the table is known to have a commit
 //! ```
 
 use std::sync::Arc;
@@ -18,10 +20,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::commit::progress::CheckpointId;
 use crate::commit::segment::Segment;
+use crate::spec::schema::Field;
 use crate::stored;
 use crate::write::names::Owner;
 
 const FIRST_COMMIT: &str = "table";
+const COMMITTED: &str = "committed";
+const BINDING: &str = "columns";
+
+/// The columns of a sink, with the ids of their fields in one table.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Binding {
+    pub(super) table_uuid: String,
+    pub(super) columns: Vec<Field>,
+}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct FirstCommit {
@@ -41,8 +53,17 @@ fn name_of((generation, number): CheckpointId) -> String {
 impl Pending {
     /// A job without a checkpoint store commits once, and keeps nothing.
     pub(super) fn new(staging: Option<&Staging>, owner: &Owner) -> Self {
+        Self::in_folder(staging, &owner.0)
+    }
+
+    /// Returns the folder of the [`Binding`]. The master needs that before it knows the run.
+    pub(super) fn of_schema(staging: Option<&Staging>) -> Self {
+        Self::in_folder(staging, "schema")
+    }
+
+    fn in_folder(staging: Option<&Staging>, name: &str) -> Self {
         let (store, directory) = match staging {
-            Some(staging) => staging.folder(&owner.0),
+            Some(staging) => staging.folder(name),
             None => (Arc::new(object_store::memory::InMemory::new()) as _, Path::default()),
         };
         Self { store, directory }
@@ -82,6 +103,22 @@ impl Pending {
             Some(first) => Ok(first),
             None => self.write(FIRST_COMMIT, stored::encode(&this)).await.map(|()| this),
         }
+    }
+
+    pub(super) async fn has_committed(&self) -> Result<bool> {
+        Ok(self.read(COMMITTED).await?.unwrap_or(false))
+    }
+
+    pub(super) async fn note_committed(&self) -> Result<()> {
+        self.write(COMMITTED, stored::encode(&true)).await
+    }
+
+    pub(super) async fn binding(&self) -> Result<Option<Binding>> {
+        self.read(BINDING).await
+    }
+
+    pub(super) async fn keep_binding(&self, binding: &Binding) -> Result<()> {
+        self.write(BINDING, stored::encode(binding)).await
     }
 
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {

@@ -1,24 +1,26 @@
-//! Creates the table of a sink, or checks it and adds the columns that it lacks.
+//! Creates the table of a sink, or checks it and binds the sink's columns to its fields.
 
-use arrow::datatypes::SchemaRef;
+use rainstorm_core::connector::outbox::Staging;
 use rainstorm_core::connector::{ConnectorContext, TableOptions};
 use rainstorm_core::option::{OptionError, OptionResult, Options};
 use rainstorm_core::{Error, Result};
 
-use super::evolution::{assign_ids, evolve};
-use crate::catalog::{Table, TableHandle};
+use super::evolution::{Evolution, assign_ids, differences, recall};
+use super::pending::{Binding, Pending};
+use crate::catalog::{Patience, Table, TableHandle};
 use crate::columns::{iceberg_type, sql_type};
 use crate::commit::{ATTEMPTS_MAX, contended};
 use crate::maintenance::expiry::{AGE_MAX, SNAPSHOTS_MIN};
 use crate::options::{
-    self, AS_OF, BRANCH, FORMAT_VERSION, MAINTENANCE, PARTITIONING, PROPERTIES, SNAPSHOT_ID, TAG,
-    UPSERT,
+    self, AS_OF, BRANCH, FORMAT_VERSION, MAINTENANCE, PARTITIONING, PROPERTIES, REPLACE_ROWS,
+    SNAPSHOT_ID, TAG, UPSERT,
 };
-use crate::spec::Checked;
-use crate::spec::metadata::{MAIN, Properties};
+use crate::spec::metadata::{MAIN, Metadata, Properties};
 use crate::spec::partition::{FIRST_PARTITION_FIELD, PartitionField, PartitionSpec, Transform};
 use crate::spec::schema::{Field, Schema, Type, find, index_of};
 use crate::spec::update::{NewTable, Update};
+use crate::spec::validation::invalid_names;
+use crate::spec::{Checked, name_mapping};
 
 /// The property that turns maintenance on by default.
 pub(super) const IS_MAINTAINED: &str = "rainstorm.maintenance";
@@ -34,16 +36,22 @@ const DEFAULT_PROPERTIES: [(&str, &str); 6] = [
 
 pub(crate) struct Target {
     pub(crate) handle: TableHandle,
-    /// The columns of the sink.
-    pub(super) schema: SchemaRef,
     /// The PRIMARY KEY, as indices.
     pub(super) key: Vec<usize>,
     /// The table as it is created.
     definition: NewTable,
+    /// Where the job keeps its [`Binding`].
+    kept: Pending,
+    /// Such a job may be a later build of a sink, and has no binding of the earlier one.
+    replaces_rows: bool,
 }
 
 impl Target {
-    pub(crate) fn new(table: &TableOptions, context: &ConnectorContext) -> OptionResult<Self> {
+    pub(crate) fn new(
+        table: &TableOptions,
+        staging: Option<&Staging>,
+        context: &ConnectorContext,
+    ) -> OptionResult<Self> {
         let options = Options::new(&table.options);
         check_options(&options, !table.primary_key.is_empty())?;
         let mut fields = Vec::new();
@@ -73,9 +81,10 @@ impl Target {
         let handle = TableHandle::new(&table.table, &table.options, context)?;
         Ok(Self {
             handle,
-            schema: table.table_schema.clone(),
             key: table.primary_key.clone(),
             definition,
+            kept: Pending::of_schema(staging),
+            replaces_rows: options.boolean(&REPLACE_ROWS)?,
         })
     }
 
@@ -86,44 +95,93 @@ impl Target {
 
     /// Creates the table. Returns false if it exists.
     pub(crate) async fn create(&self) -> Result<bool> {
-        check_types(&self.definition.schema, self.definition.format_version)
-            .map_err(Error::Invalid)?;
+        let NewTable { schema, spec, format_version, .. } = &self.definition;
+        check_types(schema, *format_version).map_err(Error::Invalid)?;
+        if let Some(reason) =
+            invalid_names(schema, std::slice::from_ref(spec), *format_version).pop()
+        {
+            return Err(Error::Invalid(format!("{reason}; give the column another name")));
+        }
         self.handle.catalog.create(&self.handle.name, &self.definition).await
     }
 
-    /// Returns the table, once it exists and has all columns of the sink.
-    pub(super) async fn prepare(&self) -> Result<Table> {
+    /// Returns the table, once it exists and holds the sink's columns, and these with their field ids.
+    pub(super) async fn prepare(&self) -> Result<(Table, Vec<Field>)> {
+        let earlier = self.kept.binding().await?;
         for _ in 0..ATTEMPTS_MAX {
-            let Some(table) = self.handle.catalog.load(&self.handle.name).await? else {
+            let patience = if earlier.is_some() { Patience::Long } else { Patience::None };
+            let Some(table) = self.handle.catalog.load(&self.handle.name, patience).await? else {
                 self.create().await?;
                 continue;
             };
             check_writable(&table)?;
-            let updates = self.schema_updates(&table).map_err(Error::Invalid)?;
+            let table_uuid = table.metadata.table_uuid.clone();
+            let earlier = earlier.as_ref().filter(|earlier| earlier.table_uuid == table_uuid);
+            let mut columns = self.definition.schema.fields.clone();
+            recall(&mut columns, earlier.map_or(&[], |earlier| &earlier.columns));
+            let updates = self
+                .bind(&mut columns, &table.metadata, earlier.is_some())
+                .map_err(Error::Invalid)?;
             if updates.is_empty() {
-                return Ok(table);
+                let binding = Binding { table_uuid, columns };
+                if earlier != Some(&binding) {
+                    self.kept.keep_binding(&binding).await?;
+                }
+                return Ok((table, binding.columns));
             }
             self.handle.commit(&table, updates).await?;
         }
         Err(contended())
     }
 
-    fn schema_updates(&self, table: &Table) -> Checked<Vec<Update>> {
-        let table = &table.metadata;
+    /// Describes the sink's columns that another writer has renamed or dropped.
+    pub(super) async fn changed_columns(&self, table: &Metadata) -> Result<Vec<String>> {
+        let binding =
+            self.kept.binding().await?.filter(|binding| binding.table_uuid == table.table_uuid);
+        Ok(binding
+            .map(|binding| differences(&binding.columns, &table.schema().fields))
+            .unwrap_or_default())
+    }
+
+    /// Binds the columns that are not bound yet, and returns the updates that the table needs for them.
+    fn bind(
+        &self,
+        columns: &mut [Field],
+        table: &Metadata,
+        is_resumed: bool,
+    ) -> Checked<Vec<Update>> {
         let mut schema = table.schema().clone();
-        let mut last_column_id = table.last_column_id;
-        evolve(&mut schema.fields, &self.definition.schema.fields, &mut last_column_id)?;
+        let omits_dropped = self.replaces_rows && !is_resumed;
+        let mut evolution = Evolution { table, last_id: table.last_column_id, omits_dropped };
+        evolution.evolve(&mut schema.fields, columns, None)?;
+        let mut key = self.key.iter().map(|index| &columns[*index]);
+        if let Some(column) =
+            key.find(|column| schema.fields.iter().all(|field| field.id != column.id))
+        {
+            return Err(dropped_key(&column.name));
+        }
         if schema == *table.schema() {
             return Ok(Vec::new());
         }
         check_types(&schema, table.format_version)?;
+        let [before, after] = [table.schema(), &schema]
+            .map(|schema| invalid_names(schema, &table.partition_specs, table.format_version));
+        if let Some(reason) = after.iter().find(|reason| !before.contains(reason)) {
+            return Err(format!("{reason}; give the column another name"));
+        }
         let schema_id = table.schemas.iter().map(|schema| schema.id + 1).max().unwrap_or_default();
         schema.id = schema_id;
-        Ok(vec![
-            Update::AddSchema { schema, last_column_id },
+        let mapping = name_mapping::update(table, &schema);
+        let updates = [
+            Update::AddSchema { schema, last_column_id: evolution.last_id },
             Update::SetCurrentSchema { schema_id },
-        ])
+        ];
+        Ok(updates.into_iter().chain(mapping).collect())
     }
+}
+
+pub(super) fn dropped_key(column: &str) -> String {
+    format!("column '{column}' of the sink's key was dropped; write to a new table")
 }
 
 /// Refuses a table with a feature that a writer would have to know.

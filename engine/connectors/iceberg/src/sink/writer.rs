@@ -14,7 +14,7 @@ use super::target::Target;
 use crate::commit::segment::Segment;
 use crate::digest::{Digest, digests};
 use crate::spec::manifest::ContentFile;
-use crate::spec::schema::{Field, index_of};
+use crate::spec::schema::Field;
 use crate::stored;
 use crate::write::conform::conform;
 use crate::write::data::{DataWriter, MEMORY_BYTES_MAX};
@@ -41,21 +41,23 @@ pub(super) struct Writer {
 struct Output {
     target: Arc<Target>,
     table_uuid: String,
+    /// The sink's columns, with the ids of the table's fields.
+    columns: Vec<Field>,
     key: Vec<Field>,
     data: DataWriter,
 }
 
 impl Output {
     async fn write(&mut self, rows: &RecordBatch) -> Result<()> {
-        self.data.write(conform(rows, self.target.schema.fields(), &self.data.layout.fields)?).await
+        self.data.write(conform(rows, &self.columns, &self.data.layout.fields)?).await
     }
 
     /// Returns the keys of some rows, in the table's types.
     fn keys(&self, rows: &RecordBatch) -> Result<RecordBatch> {
-        let Target { schema, key, .. } = &*self.target;
-        let names: Vec<_> = key.iter().map(|index| Arc::clone(&schema.fields()[*index])).collect();
+        let key = &self.target.key;
+        let columns: Vec<_> = key.iter().map(|index| self.columns[*index].clone()).collect();
         let keys = rows.project(key).map_err(|error| Error::compute("select a key", error))?;
-        conform(&keys, &names, &self.key)
+        conform(&keys, &columns, &self.key)
     }
 
     /// Writes the last change of each key. Returns the file of the keys that are deleted.
@@ -90,6 +92,7 @@ impl Output {
                     &layout.files,
                     layout.names.data("keys"),
                     &self.key,
+                    &layout.settings,
                 )?),
             };
             let keys = self.keys(&retracted?)?;
@@ -150,14 +153,15 @@ impl Writer {
 }
 
 async fn open(target: &Arc<Target>, owner: &Owner, attempt: (u64, u64)) -> Result<Output> {
-    let table = target.prepare().await?;
+    let (table, columns) = target.prepare().await?;
     let fields = &table.metadata.schema().fields;
-    let key =
-        target.key.iter().filter_map(|index| index_of(fields, target.schema.field(*index).name()));
+    let stored = |index: &usize| fields.iter().find(|field| field.id == columns[*index].id);
+    let key = target.key.iter().filter_map(stored).cloned().collect();
     Ok(Output {
         target: Arc::clone(target),
         table_uuid: table.metadata.table_uuid.clone(),
-        key: key.map(|index| fields[index].clone()).collect(),
+        columns,
+        key,
         data: DataWriter::new(
             &table,
             fields.clone(),

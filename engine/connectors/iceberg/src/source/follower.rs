@@ -20,9 +20,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::catalog::{Table, TableHandle};
 use crate::options::{APPEND_ONLY, START_SNAPSHOT, Version};
-use crate::scan::changes::{self, Change};
-use crate::scan::plan::ManifestCache;
+use crate::scan::changes::Change;
 use crate::scan::reader::{Portion, Selection};
+use crate::scan::tracker::{Start, Tracker};
 use crate::spec::metadata::{Snapshot, SnapshotId};
 use crate::spec::schema::{Field, find};
 use crate::stored;
@@ -55,6 +55,9 @@ struct FollowerPosition {
     columns: Vec<Field>,
     /// The snapshot whose rows have been emitted.
     snapshot: Option<SnapshotId>,
+    /// The URL of its manifest list. Some catalogs show only the current snapshot of a table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    manifest_list: Option<String>,
     /// Its sequence number, or else that of the first snapshot to read.
     sequence_number: i64,
     /// The [`offset`] of the table when the follower had last caught up with it.
@@ -93,6 +96,7 @@ impl Follower {
             table_uuid: table.metadata.table_uuid.clone(),
             columns: schema.fields.clone(),
             snapshot: self.start,
+            manifest_list: self.start.and(first).map(|first| first.manifest_list.clone()),
             sequence_number: first.map_or(0, |first| first.sequence_number),
             offset: 0,
         };
@@ -123,14 +127,16 @@ impl Follower {
         mut position: FollowerPosition,
         events: &mpsc::Sender<Event>,
     ) -> Result<()> {
-        let mut cache = ManifestCache::default();
+        let mut tracker = None;
         loop {
             let event = match self.handle.load().await {
                 Err(error) if error.kind() == ErrorKind::Retry => {
                     Event::Blocked(self.handle.named(&error).to_string())
                 }
                 table => {
-                    self.catch_up(&table?, &mut position, &mut cache, events).await?;
+                    let table = table?;
+                    let tracker = tracker.get_or_insert_with(|| Tracker::new(&table));
+                    self.catch_up(&table, &mut position, tracker, events).await?;
                     Event::Reached(position.clone(), 0)
                 }
             };
@@ -143,7 +149,7 @@ impl Follower {
         &self,
         table: &Table,
         position: &mut FollowerPosition,
-        cache: &mut ManifestCache,
+        tracker: &mut Tracker,
         events: &mpsc::Sender<Event>,
     ) -> Result<()> {
         table.check_identity(&position.table_uuid)?;
@@ -151,18 +157,22 @@ impl Follower {
         let selection = self.selection(table, position)?;
         let mut steps = steps(&table.metadata.history(&self.branch), position.snapshot);
         while let Some(next) = steps.pop() {
-            for change in
-                changes::between(table, (position.snapshot, next), &selection, cache).await?
-            {
+            let manifest_list = position.manifest_list.as_deref();
+            let from = position.snapshot.map(|id| Start { id, manifest_list });
+            for change in tracker.advance(table, (from, next), &selection).await? {
                 self.emit(table, &selection, change, events).await?;
             }
             position.snapshot = next.map(|next| next.id);
+            position.manifest_list = next.map(|next| next.manifest_list.clone());
             position.sequence_number = next.map_or(0, |next| next.sequence_number);
             if !steps.is_empty() {
                 let event = Event::Reached(position.clone(), steps.len() as u64);
                 events.send(event).await.map_err(|_| Error::Closed)?;
             }
         }
+        // A position of release 0.3 has no manifest list yet.
+        let head = table.metadata.head(&self.branch);
+        position.manifest_list = head.map(|head| head.manifest_list.clone());
         position.offset = offset(table);
         Ok(())
     }

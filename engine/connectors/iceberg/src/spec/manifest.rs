@@ -108,6 +108,8 @@ impl ContentFile {
         let only_path = || String::from_utf8(lower.filter(|_| lower == upper)?.clone()).ok();
         let partition = match record.field("partition") {
             Value::Record(fields) => fields.iter().map(|field| Avro::read(&field.1)).collect(),
+            // Some writers store no record for a table without partitions.
+            Value::Null => Some(Partition::new()),
             _ => None,
         };
         let offset: Option<u64> = get(record, "content_offset")?;

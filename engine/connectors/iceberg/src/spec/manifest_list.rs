@@ -43,6 +43,10 @@ impl Manifest {
         Some(self.files[0]? + self.files[1]?)
     }
 
+    pub(crate) fn removes_files(&self) -> bool {
+        self.files[2] > Some(0)
+    }
+
     pub(crate) fn live_rows(&self) -> Option<u64> {
         Some(self.rows[0]? + self.rows[1]?)
     }

@@ -51,7 +51,7 @@ pub(crate) struct Metadata {
     pub(crate) others: Map<String, Value>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Snapshot {
     #[serde(rename = "snapshot-id")]
@@ -72,7 +72,7 @@ pub(crate) struct Snapshot {
     pub(crate) added_rows: Option<i64>,
 }
 
-/// What a snapshot has done to the rows of its parent.
+/// What a snapshot claims to have done to the rows of its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Append,

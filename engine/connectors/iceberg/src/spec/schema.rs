@@ -119,6 +119,17 @@ pub(crate) fn find<'a>(fields: &'a [Field], test: &impl Fn(&Field) -> bool) -> O
     fields.iter().find_map(|field| if test(field) { Some(field) } else { within(field) })
 }
 
+/// Returns the fields at any depth with their full names, such as `place.tags.element`.
+pub(crate) fn with_full_names(fields: &[Field]) -> Vec<(String, &Field)> {
+    let mut all = Vec::new();
+    for field in fields {
+        all.push((field.name.clone(), field));
+        let children = with_full_names(field.kind.children()).into_iter();
+        all.extend(children.map(|(name, child)| (format!("{}.{name}", field.name), child)));
+    }
+    all
+}
+
 /// Returns the index of a name, or else of the only name that differs from it in case.
 pub(crate) fn index_of(fields: &[Field], name: &str) -> Option<usize> {
     fields.iter().position(|field| field.name == name).or_else(|| {

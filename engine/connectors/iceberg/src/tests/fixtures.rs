@@ -9,7 +9,6 @@ use serde::Deserialize;
 
 use super::*;
 use crate::options::Version;
-use crate::spec::metadata::Operation;
 use crate::spec::schema::{Field, Type};
 
 /// A snapshot as its writer reads it.

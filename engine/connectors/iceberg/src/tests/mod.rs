@@ -1,8 +1,13 @@
-//! Tests of the sources and the sink together, on directory catalogs in memory.
+//! Tests of the sources and the sink together, on directory catalogs in memory and on a [`mock`].
 
+mod catalogs;
 mod fixtures;
+mod following;
+mod foreign;
 mod maintenance;
+mod mock;
 mod reading;
+mod sharing;
 mod writing;
 
 use std::collections::BTreeMap;
@@ -25,6 +30,7 @@ use rainstorm_core::{Epoch, Generation, JobId, Result};
 
 use crate::catalog::{Table, TableHandle};
 use crate::options::NAME;
+use crate::spec::metadata::Operation;
 use crate::{sink, source};
 
 /// A key, and its new value or `None` to delete it.
@@ -43,8 +49,7 @@ impl Lake {
     fn new() -> Self {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let clock = Arc::new(SimulatedClock::new(1_700_000_000_000));
-        let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&store))])
-            .with_state_directory(&store, "jobs/job/state".into());
+        let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&store))]);
         let table = TableOptions {
             table: "t".to_owned(),
             options: BTreeMap::new(),
@@ -100,7 +105,10 @@ impl Lake {
     }
 
     fn job(&self, run: &str) -> Job {
-        let sink = sink::create(&self.table.sink_spec(NAME), &self.context).unwrap();
+        let mut context = self.context.clone();
+        let state = format!("jobs/{run}/state");
+        context.storage = context.storage.with_state_directory(&self.store, state.into());
+        let sink = sink::create(&self.table.sink_spec(NAME), &context).unwrap();
         Job { lake: self.clone(), sink, run: JobId::new(run), attempt: 0, checkpoint: 0 }
     }
 
@@ -144,7 +152,7 @@ struct Job {
 impl Job {
     /// Loses all that is in memory.
     fn restart(&mut self) {
-        self.sink = self.lake.job("").sink;
+        self.sink = self.lake.job(self.run.as_str()).sink;
         self.attempt += 1;
     }
 

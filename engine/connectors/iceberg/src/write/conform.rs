@@ -3,26 +3,27 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, FixedSizeBinaryArray, RecordBatch};
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::DataType;
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::wording::{shortened, tidy};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::adapt;
 use uuid::Uuid;
 
-use crate::columns::{child_arrays, child_fields, repeat, with_children};
+use crate::columns::{child_arrays, repeat, with_children};
 use crate::spec::Checked;
 use crate::spec::datum::default_value;
-use crate::spec::schema::{Field, Type, arrow_schema, index_of};
+use crate::spec::schema::{Field, Type, arrow_schema};
 
-/// Returns rows with exactly these fields. `names` has the name of each column of `rows`.
+/// Returns rows with exactly these fields. `bound` has the field id of each column of `rows`. A
+/// column is left out if no field has its id.
 pub(crate) fn conform(
     rows: &RecordBatch,
-    names: &[FieldRef],
+    bound: &[Field],
     fields: &[Field],
 ) -> Result<RecordBatch> {
     let unfit = |reason| Error::Invalid(format!("cannot write a row: {reason}"));
-    let columns = members(rows.columns(), names, fields, rows.num_rows()).map_err(unfit)?;
+    let columns = members(rows.columns(), bound, fields, rows.num_rows()).map_err(unfit)?;
     let mut pairs = fields.iter().zip(&columns);
     if let Some((field, _)) =
         pairs.find(|(field, column)| field.required && column.null_count() > 0)
@@ -34,19 +35,19 @@ pub(crate) fn conform(
 
 fn members(
     columns: &[ArrayRef],
-    names: &[FieldRef],
+    bound: &[Field],
     fields: &[Field],
     rows: usize,
 ) -> Checked<Vec<ArrayRef>> {
     let mut given = vec![None; fields.len()];
-    for (name, column) in names.iter().zip(columns) {
-        if let Some(index) = index_of(fields, name.name()) {
-            given[index] = Some((name, column));
+    for (source, column) in bound.iter().zip(columns) {
+        if let Some(index) = fields.iter().position(|field| field.id == source.id) {
+            given[index] = Some((source, column));
         }
     }
-    let member = |(field, given): (&Field, Option<(&FieldRef, &ArrayRef)>)| {
+    let member = |(field, given): (&Field, Option<(&Field, &ArrayRef)>)| {
         let values = match given {
-            Some((name, column)) => convert(column, name, &field.kind),
+            Some((source, column)) => convert(column, source, &field.kind),
             None => default_value(field.write_default.as_ref(), &field.kind)
                 .and_then(|value| repeat(&value, rows))
                 .map_err(|error| error.to_string()),
@@ -56,15 +57,17 @@ fn members(
     fields.iter().zip(given).map(member).collect()
 }
 
-fn convert(values: &ArrayRef, declared: &FieldRef, kind: &Type) -> Checked<ArrayRef> {
-    let (children, names) = (child_arrays(values), child_fields(declared.data_type()));
+fn convert(values: &ArrayRef, source: &Field, kind: &Type) -> Checked<ArrayRef> {
+    let children = child_arrays(values);
+    let bound = source.kind.children();
     let converted = match kind {
         Type::Struct(fields) => {
-            with_children(values, &kind.to_arrow(), members(children, names, fields, values.len())?)
+            with_children(values, &kind.to_arrow(), members(children, bound, fields, values.len())?)
         }
         Type::List(_) | Type::Map(_) => {
-            let children = children.iter().zip(names).zip(kind.children());
-            let children = children.map(|((child, name), field)| convert(child, name, &field.kind));
+            let children = children.iter().zip(bound).zip(kind.children());
+            let children =
+                children.map(|((child, source), field)| convert(child, source, &field.kind));
             with_children(values, &kind.to_arrow(), children.collect::<Checked<_>>()?)
         }
         Type::Uuid => return uuids(values),

@@ -1,6 +1,7 @@
 //! Writes rows into the data files of their partitions, within a bound on memory.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
@@ -12,6 +13,7 @@ use rainstorm_core::{Error, Result};
 
 use super::file::FileWriter;
 use super::names::Names;
+use super::settings::FileSettings;
 use crate::catalog::Table;
 use crate::columns::member;
 use crate::digest::encode_rows;
@@ -43,6 +45,7 @@ pub(crate) struct Layout {
     pub(crate) files: Files,
     pub(crate) names: Names,
     pub(crate) fields: Vec<Field>,
+    pub(crate) settings: Arc<FileSettings>,
     spec: PartitionSpec,
     target_bytes: u64,
 }
@@ -61,8 +64,14 @@ impl OpenPartition {
 
     /// Encodes the waiting rows, and hands over the file.
     async fn encode(&mut self, layout: &Layout) -> Result<FileWriter> {
-        let create =
-            || FileWriter::new(&layout.files, layout.names.data("parquet"), &layout.fields);
+        let create = || {
+            FileWriter::new(
+                &layout.files,
+                layout.names.data("parquet"),
+                &layout.fields,
+                &layout.settings,
+            )
+        };
         let mut file = self.file.take().map_or_else(create, Ok)?;
         self.waiting_bytes = 0;
         for rows in std::mem::take(&mut self.waiting) {
@@ -78,7 +87,9 @@ impl DataWriter {
         let spec =
             table.metadata.spec(table.metadata.default_spec_id).map_err(Error::Invalid)?.clone();
         let target_bytes = target_bytes(&table.metadata);
-        let layout = Layout { files: table.files.clone(), names, fields, spec, target_bytes };
+        let settings = Arc::new(FileSettings::for_data(&table.metadata, &fields));
+        let layout =
+            Layout { files: table.files.clone(), names, fields, settings, spec, target_bytes };
         Ok(Self {
             layout,
             memory_bytes_max: MEMORY_BYTES_MAX,

@@ -10,6 +10,7 @@ use roaring::RoaringTreemap;
 
 use super::file::FileWriter;
 use super::names::Names;
+use super::settings::FileSettings;
 use crate::catalog::Table;
 use crate::columns::repeat;
 use crate::files::CONCURRENCY;
@@ -80,7 +81,8 @@ async fn position_file(
                 vec![paths, Arc::new(positions) as ArrayRef],
             )
         });
-    let mut writer = FileWriter::new(&table.files, url, &fields)?;
+    let settings = Arc::new(FileSettings::for_deletes(&table.metadata));
+    let mut writer = FileWriter::new(&table.files, url, &fields, &settings)?;
     writer.write(&rows.map_err(|error| Error::compute("write deletes", error))?).await?;
     let mut file = of_file(data, writer.close().await?);
     // Older readers find the data file by these bounds, which Parquet has shortened.

@@ -14,6 +14,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_formats::parquet_properties;
 use tokio::io::AsyncWriteExt as _;
 
+use super::settings::FileSettings;
 use super::statistics::{Collector, misleads_readers};
 use crate::files::Files;
 use crate::spec::manifest::{ContentFile, PARQUET};
@@ -25,6 +26,7 @@ const UPLOAD_BYTES: usize = 8 << 20;
 pub(crate) struct FileWriter {
     url: String,
     statistics: Collector,
+    settings: Arc<FileSettings>,
     encoder: ArrowWriter<Vec<u8>>,
     upload: BufWriter,
     /// The size of the finished row groups.
@@ -36,11 +38,23 @@ fn failed(url: &str, error: ParquetError) -> Error {
 }
 
 impl FileWriter {
-    pub(crate) fn new(files: &Files, url: String, fields: &[Field]) -> Result<Self> {
+    pub(crate) fn new(
+        files: &Files,
+        url: String,
+        fields: &[Field],
+        settings: &Arc<FileSettings>,
+    ) -> Result<Self> {
         let (store, path) = files.resolve(&url)?;
-        let encoder = encoder(fields).map_err(|error| failed(&url, error))?;
+        let encoder = encoder(fields, settings).map_err(|error| failed(&url, error))?;
         let upload = BufWriter::with_capacity(store, path, UPLOAD_BYTES);
-        Ok(Self { url, statistics: Collector::new(fields), encoder, upload, bytes: 0 })
+        Ok(Self {
+            url,
+            statistics: Collector::new(fields),
+            settings: Arc::clone(settings),
+            encoder,
+            upload,
+            bytes: 0,
+        })
     }
 
     pub(crate) async fn write(&mut self, rows: &RecordBatch) -> Result<()> {
@@ -74,16 +88,19 @@ impl FileWriter {
             format: PARQUET.to_owned(),
             rows: footer.file_metadata().num_rows() as u64,
             bytes: self.bytes as u64,
-            statistics: self.statistics.finish(&footer),
+            statistics: self.settings.limit(self.statistics.finish(&footer)),
             ..ContentFile::default()
         })
     }
 }
 
-fn encoder(fields: &[Field]) -> ParquetResult<ArrowWriter<Vec<u8>>> {
+fn encoder(fields: &[Field], settings: &FileSettings) -> ParquetResult<ArrowWriter<Vec<u8>>> {
     let schema = arrow_schema(fields);
     let stored = ArrowSchemaConverter::new().schema_root("table").convert(&schema)?;
-    let mut properties = parquet_properties();
+    let mut properties = parquet_properties().set_compression(settings.compression);
+    if settings.shortens_bounds_itself() {
+        properties = properties.set_statistics_truncate_length(None);
+    }
     for column in stored.columns() {
         let (id, path) = (column.self_type().get_basic_info().id(), column.path().clone());
         if id == POSITION {

@@ -5,4 +5,5 @@ pub(crate) mod data;
 pub(crate) mod deletes;
 pub(crate) mod file;
 pub(crate) mod names;
+pub(crate) mod settings;
 mod statistics;

@@ -1,5 +1,6 @@
 //! Commits the segments of checkpoints, each exactly once. All that it keeps in memory is a cache.
 
+mod checks;
 mod round;
 
 use std::collections::{BTreeMap, HashSet};
@@ -9,17 +10,18 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::outbox::{ACCEPT_DUPLICATES, Checkpoint, Staging, TableCommit};
 use rainstorm_core::option::{OptionResult, Options};
 use rainstorm_core::time::Instant;
-use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_core::{Error, Result};
 
-use super::pending::{FirstCommit, Pending};
-use super::target::{IS_MAINTAINED, Target, check_writable};
+use self::checks::check_segments;
+use super::pending::Pending;
+use super::target::{IS_MAINTAINED, Target};
 use crate::catalog::{Table, TableHandle};
-use crate::commit::index::KeyIndex;
-use crate::commit::progress::{CheckpointId, Progress, RETENTION_MS};
+use crate::commit::progress::{CheckpointId, Progress};
 use crate::commit::segment::Segment;
 use crate::commit::snapshot::{self, Base, FileChanges, SnapshotSettings};
 use crate::commit::{ATTEMPTS_MAX, contended, foreign, upsert};
 use crate::options::{self, MAINTENANCE, REPLACE_ROWS, TAGS_UPSERTS, URI, Values};
+use crate::scan::index::KeyIndex;
 use crate::scan::plan::{self, ManifestCache};
 use crate::stored;
 use crate::write::names::{Owner, Stamp};
@@ -28,12 +30,15 @@ type Output = BTreeMap<CheckpointId, Vec<Segment>>;
 
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Committer {
+    target: Arc<Target>,
     handle: TableHandle,
     context: ConnectorContext,
     staging: Option<Staging>,
     interval_ms: u128,
     /// Whether the first commit removes all rows, and may be still to come.
     replaces_rows: bool,
+    /// Whether the checkpoint store is known to say that the table has a commit of the sink.
+    has_committed: bool,
     accepts_duplicates: bool,
     tags_upserts: bool,
     maintenance: Option<bool>,
@@ -43,6 +48,10 @@ pub(super) struct Committer {
     has_orphans: bool,
     next_search: Instant,
     pub(super) warnings: Vec<String>,
+    /// The warnings that are given only once.
+    warned: HashSet<String>,
+    /// The last schema that the sink's columns were compared with.
+    compared_schema: Option<i32>,
 }
 
 fn id_of(checkpoint: Checkpoint) -> CheckpointId {
@@ -51,18 +60,20 @@ fn id_of(checkpoint: Checkpoint) -> CheckpointId {
 
 impl Committer {
     pub(super) fn new(
-        target: &Target,
+        target: &Arc<Target>,
         values: &Values,
-        sink: OperatorId,
+        staging: Option<Staging>,
         context: &ConnectorContext,
     ) -> OptionResult<Self> {
         let options = Options::new(values);
         Ok(Self {
+            target: Arc::clone(target),
             handle: target.handle.clone(),
             context: context.clone(),
-            staging: Staging::find(&context.storage, sink),
+            staging,
             interval_ms: options::commit_interval(values)?.as_millis(),
             replaces_rows: options.boolean(&REPLACE_ROWS)?,
+            has_committed: false,
             accepts_duplicates: options.boolean(&ACCEPT_DUPLICATES)?,
             maintenance: options.is_set(&MAINTENANCE).then_some(options.boolean(&MAINTENANCE)?),
             tags_upserts: options.boolean(&TAGS_UPSERTS)?
@@ -72,11 +83,20 @@ impl Committer {
             has_orphans: true,
             next_search: Instant::MIN,
             warnings: Vec::new(),
+            warned: HashSet::new(),
+            compared_schema: None,
         })
     }
 
-    fn is_maintained(&self, table: &Table) -> bool {
-        self.maintenance.or(table.metadata.property(IS_MAINTAINED)).unwrap_or(false)
+    /// Returns whether maintenance is turned on or off, by the sink or else by the table.
+    fn maintenance_of(&self, table: &Table) -> Option<bool> {
+        self.maintenance.or(table.metadata.property(IS_MAINTAINED))
+    }
+
+    fn warn_once(&mut self, warning: String) {
+        if self.warned.insert(warning.clone()) {
+            self.warnings.push(warning);
+        }
     }
 
     pub(super) async fn check_restore(
@@ -109,8 +129,13 @@ impl Committer {
             .map(|it| stored::decode("the staged files of a sink", &it.0));
         let mut own = own.collect::<Result<Vec<Segment>>>()?;
         own.sort_by_key(|segment| segment.number);
+        // This is read before the table, because another committer may make the first commit meanwhile.
+        self.has_committed = self.has_committed || pending.has_committed().await?;
         let table = self.handle.load().await?;
         let progress = Progress::of(&table.metadata, owner)?;
+        if progress.commits > 0 {
+            self.note_committed(&pending).await?;
+        }
         let elapsed = self.context.clock.now_ms().abs_diff(progress.time_ms);
         if !commit.is_due && progress.commits > 0 && u128::from(elapsed) < self.interval_ms {
             if !own.is_empty() {
@@ -125,6 +150,7 @@ impl Committer {
             self.warnings.push(warning.to_owned());
         }
         self.check_first_commit(&pending, &table, commit.is_last && progress.commits == 0).await?;
+        self.warn_of_differences(&table).await?;
         let mut output = Output::from([(id_of(commit.checkpoint), own)]);
         for checkpoint in &waiting {
             output.insert(*checkpoint, pending.segments(*checkpoint).await?);
@@ -133,31 +159,14 @@ impl Committer {
         let result = self.commit(table, owner, &output, commit.is_last).await;
         self.has_orphans |= result.is_err();
         result?;
+        if self.replaces_rows || !output.is_empty() {
+            self.note_committed(&pending).await?;
+        }
         self.replaces_rows = false;
         for checkpoint in waiting {
             pending.remove(checkpoint).await?;
         }
         Ok(true)
-    }
-
-    /// Checks that the table would have the progress of any earlier commit.
-    async fn check_first_commit(
-        &mut self,
-        pending: &Pending,
-        table: &Table,
-        may_be_removed: bool,
-    ) -> Result<()> {
-        let time_ms = self.context.clock.now_ms();
-        let this = FirstCommit { table_uuid: table.metadata.table_uuid.clone(), time_ms };
-        let first = pending.first_commit(this).await?;
-        if may_be_removed && first.time_ms < time_ms - RETENTION_MS {
-            return Err(Error::Invalid(
-                "it no longer records whether the job's final commit took place; look at its rows, and \
-                 remove the job"
-                    .to_owned(),
-            ));
-        }
-        table.check_identity(&first.table_uuid)
     }
 
     async fn commit(
@@ -192,15 +201,16 @@ impl Committer {
         is_last: bool,
     ) -> Result<bool> {
         let last = Progress::of(&table.metadata, owner)?;
+        self.check_progress(table, owner, &last)?;
         let new = output.iter().filter(|(checkpoint, _)| **checkpoint > last.checkpoint);
         let segments: Vec<_> = new.flat_map(|(_, segments)| segments).collect();
         let replaces = self.replaces_rows && last.commits == 0;
         if segments.is_empty() && !replaces {
             return Ok(true);
         }
-        check_segments(table, &segments)?;
+        check_segments(table, &segments).await?;
         let names = &owner.names(Stamp::Committer(last.commits), &table.metadata);
-        let merges_manifests = self.is_maintained(table);
+        let merges_manifests = self.maintenance_of(table) != Some(false);
         let mut base = Base::of(table, &mut self.manifests).await?;
         let has_key = segments.iter().any(|segment| !segment.key.is_empty());
         let files = if has_key || replaces { base.files().await? } else { Vec::new() };
@@ -247,21 +257,9 @@ impl Committer {
     }
 }
 
-fn check_segments(table: &Table, segments: &[&Segment]) -> Result<()> {
-    check_writable(table)?;
-    segments.iter().try_for_each(|segment| table.check_identity(&segment.table_uuid))?;
-    if segments.windows(2).any(|pair| pair[0].key != pair[1].key) {
-        return Err(Error::Invalid(
-            "the sink's key has changed while rows waited for their commit".to_owned(),
-        ));
-    }
-    Ok(())
-}
-
 /// Returns the staged files that a commit has not added: deleted keys, and rows that all were replaced.
 fn unused_files(segments: &[&Segment], changes: &FileChanges) -> Vec<String> {
     let added: HashSet<_> = changes.added.iter().map(|file| &file.path).collect();
-    let staged =
-        segments.iter().flat_map(|it| it.files.iter().map(Arc::as_ref).chain(&it.deleted_keys));
-    staged.map(|file| &file.path).filter(|path| !added.contains(path)).cloned().collect()
+    let staged = segments.iter().flat_map(|segment| segment.paths());
+    staged.filter(|path| !added.contains(path)).cloned().collect()
 }

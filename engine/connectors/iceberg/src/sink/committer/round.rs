@@ -24,7 +24,7 @@ impl Committer {
             return Ok(());
         }
         let mut table = self.handle.load().await?;
-        if !self.is_maintained(&table) {
+        if self.maintenance_of(&table) != Some(true) {
             return Ok(());
         }
         check_writable(&table)?;
@@ -44,7 +44,7 @@ impl Committer {
             match cleanup::settled(&table, owner).await {
                 Ok(urls) => candidates.extend(urls),
                 Err(error) => {
-                    self.warnings.push(format!("uncommitted files are not deleted: {error}"));
+                    self.warn_once(format!("uncommitted files are not deleted: {error}"));
                 }
             }
         }

@@ -1,6 +1,6 @@
-//! Finds the rows that have a key, in the data files of a table.
+//! Finds the rows that have a key, in the files of a table.
 //!
-//! The index is a cache: data files never change, so a file's entries are right for as long as it is
+//! The index is a cache: files never change, so a file's entries are right for as long as it is
 //! in the table, whoever has written it. They are kept in sorted runs, of which the large ones are on
 //! local disk.
 
@@ -15,7 +15,7 @@ use crate::spec::schema::Field;
 
 /// A digest, the number of a file and a position in it, in big-endian bytes.
 type Entry = [u8; 24];
-pub(super) type FileNumber = u32;
+pub(crate) type FileNumber = u32;
 
 /// A lookup reads one block of each run.
 const BLOCK_ENTRIES: usize = 170;
@@ -91,7 +91,11 @@ impl Run {
         Self::new(self.length + other.length, merged.filter(|it| !it.as_ref().is_ok_and(is_dead)))
     }
 
-    fn find(&self, mut keys: &[Digest], found: &mut impl FnMut(FileNumber, u32)) -> Result<()> {
+    fn find(
+        &self,
+        mut keys: &[Digest],
+        found: &mut impl FnMut(Digest, FileNumber, u32),
+    ) -> Result<()> {
         let mut index = 0;
         while let Some(key) = keys.first() {
             index += self.ranges[index..].partition_point(|range| range.1 < *key);
@@ -102,7 +106,7 @@ impl Run {
                 for entry in self.block(index)?.iter() {
                     if wanted.binary_search(&digest_of(entry)).is_ok() {
                         let (file, position) = place_of(entry);
-                        found(file, position);
+                        found(digest_of(entry), file, position);
                     }
                 }
             }
@@ -125,20 +129,27 @@ pub(crate) struct KeyIndex {
 }
 
 impl KeyIndex {
-    /// Forgets all files but these, and all files if the key has changed.
-    pub(super) fn retain(&mut self, key: &[Field], paths: &HashSet<&str>) {
-        self.files.retain(|path, _| paths.contains(path.as_str()));
-        if self.key != key || self.files.is_empty() {
+    /// Forgets all files if the key has changed.
+    pub(crate) fn set_key(&mut self, key: &[Field]) {
+        if self.key != key {
             *self = Self { key: key.to_vec(), ..Self::default() };
         }
     }
 
-    pub(super) fn number_of(&self, path: &str) -> Option<FileNumber> {
+    /// Forgets all files but these.
+    pub(crate) fn retain(&mut self, paths: &HashSet<&str>) {
+        self.files.retain(|path, _| paths.contains(path.as_str()));
+        if self.files.is_empty() {
+            self.runs.clear();
+        }
+    }
+
+    pub(crate) fn number_of(&self, path: &str) -> Option<FileNumber> {
         self.files.get(path).copied()
     }
 
     /// Indexes a file unless it is known, given the key of each of its rows.
-    pub(super) fn insert(&mut self, path: &str, keys: &[Digest]) -> Result<FileNumber> {
+    pub(crate) fn insert(&mut self, path: &str, keys: &[Digest]) -> Result<FileNumber> {
         if let Some(number) = self.number_of(path) {
             return Ok(number);
         }
@@ -163,12 +174,12 @@ impl KeyIndex {
         Ok(number)
     }
 
-    /// Reports the file and the position of each row that has one of these sorted keys. That includes
-    /// deleted rows, and may include forgotten files.
-    pub(super) fn find(
+    /// Reports the key, the file and the position of each row that has one of these sorted keys. That
+    /// includes deleted rows, and may include forgotten files.
+    pub(crate) fn find(
         &self,
         keys: &[Digest],
-        mut found: impl FnMut(FileNumber, u32),
+        mut found: impl FnMut(Digest, FileNumber, u32),
     ) -> Result<()> {
         self.runs.iter().try_for_each(|run| run.find(keys, &mut found))
     }
@@ -191,7 +202,7 @@ mod tests {
         }
         assert!(index.runs[0].spilled.is_some());
         let mut found = Vec::new();
-        index.find(&wanted, |file, position| found.push((file, position))).unwrap();
+        index.find(&wanted, |_, file, position| found.push((file, position))).unwrap();
         found.sort_unstable();
         assert_eq!(found, expected);
     }
@@ -202,7 +213,7 @@ mod tests {
         for file in 0..200 {
             let path = file.to_string();
             index.insert(&path, &[1; 100]).unwrap();
-            index.retain(&[], &[path.as_str()].into());
+            index.retain(&[path.as_str()].into());
             assert!(index.runs.iter().map(|run| run.length).sum::<usize>() <= 400);
         }
     }
