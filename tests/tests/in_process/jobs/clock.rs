@@ -52,7 +52,7 @@ async fn members(address: &str) -> Vec<MemberStatus> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wall_clock_that_is_set_by_hours_disturbs_nobody() {
-    const ROWS: u64 = 60_000;
+    const ROWS: u64 = 150_000;
     let clock = Arc::new(ClockThatIsSet::default());
     let testbed = Testbed::with(|config| config.clock = Arc::clone(&clock) as _).await;
     let address = testbed.address();
