@@ -180,6 +180,8 @@ pub enum PipelineStep {
     },
     /// SHOW HISTORY.
     ShowHistory(Arc<Definition>),
+    /// Ends the session with this id.
+    TerminateSession(i64),
     /// Waits until a shared source has acted on the catalog.
     Source {
         /// The id of the source.

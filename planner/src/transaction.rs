@@ -123,6 +123,21 @@ pub enum LockMode {
 }
 
 impl LockMode {
+    /// Returns its name in LOCK TABLE.
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AccessShare => "ACCESS SHARE",
+            Self::RowShare => "ROW SHARE",
+            Self::RowExclusive => "ROW EXCLUSIVE",
+            Self::ShareUpdateExclusive => "SHARE UPDATE EXCLUSIVE",
+            Self::Share => "SHARE",
+            Self::ShareRowExclusive => "SHARE ROW EXCLUSIVE",
+            Self::Exclusive => "EXCLUSIVE",
+            Self::AccessExclusive => "ACCESS EXCLUSIVE",
+        }
+    }
+
     /// Returns whether two transactions cannot hold these modes on one table.
     pub fn conflicts_with(self, other: Self) -> bool {
         let stronger = self.max(other);

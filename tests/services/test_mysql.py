@@ -243,6 +243,8 @@ def test_a_source_follows_rows_keys_and_added_columns(client, mysql):
     mysql.sql("ALTER TABLE items ADD other int FIRST; UPDATE items SET other = 1, n = 2")
     client.wait_for_rows("SELECT id, n, added, other FROM shop.items", [(4, 2, 7, 1)])
     client.wait_for_rows("SELECT * FROM copied", [(4, 2, "e")])
+    lag = "SELECT value < 2 FROM rainstorm.metrics WHERE name = 'rainstorm_source_lag_seconds'"
+    client.wait_for_rows(lag, [(True,)])
 
 
 def test_an_incompatible_change_stops_one_table_until_it_is_refreshed(client, mysql):

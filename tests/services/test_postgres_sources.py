@@ -319,6 +319,12 @@ def test_a_source_outlasts_a_new_password_and_a_lost_slot(postgres, mirror):
     mirror.sql(f"CREATE MATERIALIZED VIEW spent {FAST} AS {SPENT.format('shop.')}")
     assert "'one'" not in mirror.sql("SHOW CREATE SOURCE shop")[0][0]
 
+    def await_metrics(state, lag_condition):
+        query = f"""SELECT name FROM rainstorm.metrics WHERE labels['source'] = 'shop' AND (
+            labels['state'] = '{state}' AND value = 1
+            OR name = 'rainstorm_source_lag_seconds' AND value {lag_condition})"""
+        wait_until(f"the metrics show {state}", lambda: len(mirror.sql(query)) == 2)
+
     def lock_out(password):
         postgres.sql(f"ALTER ROLE feed PASSWORD '{password}'")
         postgres.sql(
@@ -328,7 +334,9 @@ def test_a_source_outlasts_a_new_password_and_a_lost_slot(postgres, mirror):
         postgres.sql("UPDATE orders SET amount = amount + 1")
 
     lock_out("two")
+    await_metrics("failed", "> 2")
     mirror.sql("ALTER SOURCE shop SET ('password' = 'two')")
+    await_metrics("running", "< 2")
     mirror.await_rows("SELECT * FROM spent", SPENT.format(""))
 
     lock_out("three")

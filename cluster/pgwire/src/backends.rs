@@ -7,7 +7,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use tokio::sync::Notify;
 
-/// What the protocol calls the process id and the secret key. Both are random.
+/// What the protocol calls the process id and the secret key. The first is the id of the session.
 pub(super) type Key = (i32, i32);
 
 /// A bounded set of sessions. Cheap to clone.
@@ -35,13 +35,12 @@ impl Backends {
     }
 
     /// Adds a session, unless there are too many.
-    pub(super) fn add(&self) -> Option<Backend> {
+    pub(super) fn add(&self, id: i32) -> Option<Backend> {
         let mut open = lock(&self.open);
         if open.len() >= self.capacity {
             return None;
         }
-        let (high, low) = unique_id().as_u64_pair();
-        let key = ((high >> 33) as i32, low as i32);
+        let key = (id, unique_id().as_u64_pair().1 as i32);
         let cancelled = Arc::clone(open.entry(key).or_default());
         Some(Backend { backends: self.clone(), key, cancelled })
     }
@@ -67,9 +66,9 @@ mod tests {
     #[test]
     fn a_session_beyond_the_capacity_is_refused_until_another_closes() {
         let backends = Backends::new(1);
-        let first = backends.add();
-        assert!(first.is_some() && backends.add().is_none());
+        let first = backends.add(1);
+        assert!(first.is_some() && backends.add(1).is_none());
         drop(first);
-        assert!(backends.add().is_some());
+        assert!(backends.add(1).is_some());
     }
 }

@@ -31,15 +31,20 @@ impl Connection {
         // After an error in the extended protocol, messages are skipped up to the next Sync.
         let mut is_skipping = false;
         let mut query = None;
-        while !client.out.is_broken {
-            let message = match reader.next().await {
+        let mut terminated = client.session.attach();
+        let fatal = loop {
+            if client.out.is_broken {
+                return;
+            }
+            let message = tokio::select! {
+                biased;
+                error = &mut terminated => break error,
+                message = reader.next() => message,
+            };
+            let message = match message {
                 Ok(Some(Frontend::Terminate(_)) | None) => return,
                 Ok(Some(message)) => message,
-                Err(error) => {
-                    client.out.fatal(&error).await;
-                    drop((client, extended, backend));
-                    return reader.linger().await;
-                }
+                Err(error) => break error,
             };
             let is_sync = matches!(message, Frontend::Sync(_));
             is_skipping &= !is_sync;
@@ -59,6 +64,7 @@ impl Connection {
                     Err(StatementError::new(sql_state::QUERY_CANCELED, message))
                 }
                 answered = answer => answered,
+                error = &mut terminated => break error,
                 () = reader.closed() => return,
             };
             client.import.take_if(|_| answered.is_err());
@@ -66,8 +72,11 @@ impl Connection {
             if ends_cycle && answered.is_ok() {
                 answered = client.commit_implicit().await;
             }
-            if let Err(error) = &answered {
-                client.out.error(error);
+            if let Err(error) = answered {
+                if error.state == sql_state::ADMIN_SHUTDOWN {
+                    break error;
+                }
+                client.out.error(&error);
                 Box::pin(client.fail()).await;
                 is_skipping = !ends_cycle;
             }
@@ -78,7 +87,10 @@ impl Connection {
             } else if must_flush || is_skipping || client.out.is_full() {
                 let _ = client.out.flush().await;
             }
-        }
+        };
+        client.out.fatal(&fatal).await;
+        drop((client, extended, backend, terminated));
+        reader.linger().await;
     }
 }
 

@@ -116,7 +116,7 @@ impl Admission {
     }
 
     async fn open(&self, client: &mut Client, startup: &Startup) -> Result<Backend> {
-        let backend = self.backends.add().ok_or_else(|| {
+        let backend = self.backends.add(client.session.id()).ok_or_else(|| {
             let message =
                 format!("too many connections: the limit is {}", self.backends.capacity());
             StatementError::new(sql_state::TOO_MANY_CONNECTIONS, message)

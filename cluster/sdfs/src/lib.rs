@@ -52,7 +52,7 @@ pub use error::{FsError, FsErrorKind};
 pub use fs::Sdfs;
 pub use fs::append::APPEND_BYTES;
 #[doc(hidden)]
-pub use fs::reserve::using_reserve;
+pub use fs::reserve::{is_using_reserve, using_reserve};
 pub use log::backup::Backup;
 pub use log::replica::Lead;
 pub use log::stored::StoredLog;

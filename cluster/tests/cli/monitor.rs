@@ -55,6 +55,8 @@ async fn the_system_describes_itself_in_sql() {
         ("size FROM rainstorm.files WHERE path = '/large'", "50001"),
         ("node FROM rainstorm.chunks WHERE size = 50001", "m|w"),
         ("node FROM rainstorm.metrics WHERE labels['state'] = 'alive' AND value = 2", "m|w"),
+        ("name FROM rainstorm.members WHERE ABS(clock_skew_ms) <= 500", "m|w"),
+        ("labels['node'] FROM rainstorm.metrics WHERE name LIKE '%clock_skew_seconds'", "m|w"),
         ("value FROM rainstorm.settings WHERE key = 'execution.runtime-mode'", "automatic"),
         ("kind FROM rainstorm.functions WHERE name = 'SUM'", "aggregate"),
         ("table_name FROM information_schema.views", "v"),
@@ -71,6 +73,17 @@ async fn the_system_describes_itself_in_sql() {
     for table in all.iter().filter(|table| *table != "public.v") {
         cluster.sql(&format!("DESCRIBE {table}; SELECT * FROM {table}")).await;
     }
+}
+
+#[tokio::test]
+async fn system_tables_answer_without_a_worker() {
+    let mut cluster = Cluster::new(program);
+    cluster.start("m").await;
+    let all = "SELECT table_schema || '.' || table_name FROM information_schema.tables";
+    let query = |table: &String| format!("SELECT * FROM {table}; SELECT COUNT(*) FROM {table};");
+    cluster.sql(&cluster.sql(all).await.iter().map(query).collect::<String>()).await;
+    let nodes = "SELECT DISTINCT name FROM rainstorm.members JOIN rainstorm.logs ON name = node";
+    cluster.shows(nodes, &["m"]).await;
 }
 
 #[tokio::test]

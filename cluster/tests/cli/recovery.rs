@@ -247,6 +247,13 @@ async fn drop_and_truncate_delete_files_on_a_full_disk() {
     let tables = ["a", "b", "c"].map(|name| format!("CREATE TABLE {name} AS SELECT 1 AS n;"));
     sql(&tables.concat()).await.unwrap();
     sql("CREATE USER ada PASSWORD 'ada-password'").await.unwrap();
+    // A view and a history follow this table, and its files lack its last changes.
+    let followed =
+        "CREATE TABLE f (n INT, s STRING); ALTER TABLE f SET HISTORY = INTERVAL '1' HOUR;
+        INSERT INTO f SELECT n, MD5(CAST(n AS STRING)) FROM generate_series(1, 20000) AS g (n);
+        DELETE FROM f WHERE n = 1; CREATE MATERIALIZED VIEW v AS SELECT COUNT(*) AS n FROM f";
+    sql(followed).await.unwrap();
+    sql("DELETE FROM f WHERE n = 2; INSERT INTO f VALUES (0, 'recent')").await.unwrap();
 
     // Another program fills the disk, up to a part of its reserve.
     let path = format!("/proc/{}/cwd/disk/other", master.id().unwrap());
@@ -255,12 +262,23 @@ async fn drop_and_truncate_delete_files_on_a_full_disk() {
     other.set_len(other.metadata().unwrap().len() - (300 << 10)).unwrap();
     let refusal = sql("CREATE TABLE d (n INT)").await.unwrap_err();
     assert!(refusal.contains("disk is full"), "{refusal}");
+    for table in ["b", "f"] {
+        let refusal = sql(&format!("DELETE FROM {table}")).await.unwrap_err();
+        assert!(refusal.contains(&format!("run TRUNCATE {table}")), "{refusal}");
+    }
 
-    sql("DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c; DROP USER ada").await.unwrap();
+    sql("TRUNCATE f; DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c; DROP USER ada").await.unwrap();
     let kept =
         "SELECT SUBSTRING(path, 9, 1) AS name FROM rainstorm.files WHERE path LIKE '%.parquet%'";
-    assert_eq!(sql(kept).await.unwrap(), "name\nc\n");
+    let is_freed = async || (sql(kept).await.unwrap() == "name\nc\n").then_some(());
+    eventually("only the files of c are left", is_freed).await;
+    assert_eq!(sql("SELECT COUNT(*) AS n FROM f").await.unwrap(), "n\n0\n");
     assert_eq!(sql("SELECT COUNT(*) AS n FROM b").await.unwrap(), "n\n0\n");
+
+    other.set_len(0).unwrap();
+    sql("INSERT INTO f VALUES (7, 'later')").await.unwrap();
+    let is_rebuilt = async || sql("SELECT n FROM v").await.ok().filter(|rows| rows == "n\n1\n");
+    eventually("the view has the new row", is_rebuilt).await;
 }
 
 #[tokio::test]

@@ -241,6 +241,7 @@ const SYSTEM_TABLES: &[&str] = &[
     "rainstorm.metrics",
     "rainstorm.operators",
     "rainstorm.relations",
+    "rainstorm.sessions",
     "rainstorm.settings",
     "rainstorm.sources",
     "rainstorm.tasks",

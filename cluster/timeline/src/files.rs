@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use rainstorm_engine::connector::filesystem::managed::{Difference, Files, Part, StoredTable};
+use rainstorm_engine::connector::filesystem::managed::{
+    Change, Difference, Files, Part, StoredTable,
+};
 use rainstorm_engine::connector::http::StoredLog;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 use rainstorm_engine::{Error, Result};
-use rainstorm_sdfs::using_reserve;
+use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 
 use crate::state::record::Entry;
@@ -161,7 +163,8 @@ impl Timeline {
             let state = &self.shared().state;
             state.relations.get(url).is_some_and(|relation| state.is_followed(relation))
         };
-        if !is_followed {
+        // A full disk has no room for the removed rows.
+        if !is_followed || is_using_reserve() {
             return Ok(None);
         }
         let table = self.table(url)?;
@@ -206,6 +209,23 @@ impl Timeline {
         let url = &alone.handle.url;
         self.absorb(alone).await?;
         if self.store(url, Timestamp::MAX).await? { Ok(()) } else { Err(busy(url)) }
+    }
+
+    /// Deletes the files of the changes that no reader can follow any more.
+    pub(crate) async fn drop_lost_changes(&self, url: &str) -> Result<()> {
+        let (until, lost) = self.with(url, |relation| {
+            let stored_until = relation.files().map(|files| files.at).unwrap_or_default();
+            let is_in_files = |change: &&Arc<Change>| change.is_stored || change.at <= stored_until;
+            let before = relation.stored.lost_until.previous();
+            let lost = relation.stored.between(Timestamp::default(), before);
+            let lost: Vec<_> = lost.take_while(is_in_files).cloned().collect();
+            (lost.last().map(|change| change.at), lost)
+        })?;
+        let Some(until) = until else { return Ok(()) };
+        self.commit(vec![(url.to_owned(), Entry::Lose { until })], ()).await?;
+        self.shared().state.garbage.extend(lost);
+        self.maintenance.notify_one();
+        Ok(())
     }
 
     /// Writes all changes of a relation to its files.

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rainstorm_base::sync::lock;
+use rainstorm_engine::connector::filesystem::managed::StoredTable;
 use rainstorm_engine::connector::maintenance::{
     BackgroundMaintenance, Maintenance, Outcome, RetainedCheckpoints,
 };
-use rainstorm_engine::connector::timeline::{Definition, ManagedSink};
+use rainstorm_engine::connector::timeline::{Definition, ManagedSink, Timestamp};
 use rainstorm_engine::connector::{
     self, CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
 };
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
 use rainstorm_engine::{Epoch, Generation, JobId, Result};
+use rainstorm_sdfs::is_using_reserve;
 
 use crate::files::Alone;
 use crate::opener::Opener;
@@ -74,6 +76,25 @@ impl Table {
         let result = change.await;
         let absorbed = Box::pin(timeline.absorb(&alone)).await;
         result.and_then(|result| absorbed.map(|()| result))
+    }
+
+    /// Removes all rows without writing any. The recent changes never reach the files, and the readers
+    /// of the table must start again.
+    async fn truncate_on_full_disk(&self) -> Result<Outcome> {
+        let timeline = self.opener.open().await?;
+        let handle = timeline.load(&self.definition).await?;
+        timeline.check_writable(&handle.url, &self.definition.name)?;
+        let alone = Alone::lock(&handle).await;
+        let until = timeline.with(&handle.url, |relation| {
+            // If this future is dropped, maintenance looks at the files.
+            relation.is_suspect = true;
+            let unstored = relation.begin_flush(Timestamp::MAX);
+            unstored.and_then(|rows| Some(rows.changes.last()?.at)).unwrap_or_default()
+        })?;
+        timeline.maintenance.notify_one();
+        let outcome = StoredTable::new(&self.definition, &timeline.context).truncate(until).await;
+        Box::pin(timeline.absorb(&alone)).await?;
+        timeline.drop_lost_changes(&handle.url).await.and(outcome)
     }
 }
 
@@ -137,6 +158,9 @@ impl Sink for TimelineSink {
     }
 
     async fn maintain(&self, operation: &Maintenance) -> Result<Outcome> {
+        if *operation == Maintenance::Truncate && is_using_reserve() {
+            return Box::pin(self.table.truncate_on_full_disk()).await;
+        }
         if !matches!(operation, Maintenance::Compact | Maintenance::ShowPartitions(_)) {
             return self.table.change(self.files.maintain(operation)).await;
         }

@@ -13,7 +13,7 @@ use rainstorm_engine::connector::filesystem::managed::Part;
 use rainstorm_engine::connector::timeline::Timestamp;
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
-use rainstorm_sdfs::using_reserve;
+use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -198,11 +198,19 @@ impl Timeline {
         mut records: u64,
     ) {
         let (mut bytes, mut summary_bytes, mut summaries) = (0, 0, JoinSet::new());
-        while let Some(first) = queue.recv().await {
+        let mut deferred = None;
+        loop {
+            let first = if deferred.is_some() { deferred.take() } else { queue.recv().await };
+            let Some(first) = first else { return };
             let (mut size, mut group) = (inline_bytes(&first), vec![first]);
             while size < RECORD_BYTES
                 && let Ok(commit) = queue.try_recv()
             {
+                // On a full disk, a commit that frees space would be refused with the others.
+                if commit.frees_space() != group[0].frees_space() {
+                    deferred = Some(commit);
+                    break;
+                }
                 size += inline_bytes(&commit);
                 group.push(commit);
             }
@@ -313,6 +321,12 @@ impl Shared {
     }
 }
 
+impl Commit {
+    fn frees_space(&self) -> bool {
+        self.entries.iter().all(|(_, entry)| frees_space(entry))
+    }
+}
+
 fn inline_bytes(commit: &Commit) -> u64 {
     let size = |(_, entry): &(String, Entry)| match entry {
         Entry::Write { parts, .. }
@@ -371,7 +385,9 @@ pub(crate) async fn on_thread<T: Send + 'static>(
 ) -> Result<T> {
     let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
     let _cancels = cancelled.clone().drop_guard();
-    let run = move || runtime.block_on(cancelled.run_until_cancelled(Box::pin(work)));
+    let (work, may_use_reserve) = (Box::pin(work), is_using_reserve());
+    let work = async move { if may_use_reserve { using_reserve(work).await } else { work.await } };
+    let run = move || runtime.block_on(cancelled.run_until_cancelled(work));
     match spawn_blocking(&Handle::current(), run).await {
         Ok(Some(result)) => result,
         Err(error) if error.is_panic() => {

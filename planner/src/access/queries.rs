@@ -19,12 +19,13 @@ use crate::statement::{ColumnClause, ColumnClauseKind};
 use crate::visit::visit;
 
 /// The tables about the cluster that everyone may read. The others show files and logs.
-const PUBLIC_TABLES: [&str; 7] = [
+const PUBLIC_TABLES: [&str; 8] = [
     "rainstorm.checkpoints",
     "rainstorm.jobs",
     "rainstorm.materialized_views",
     "rainstorm.metrics",
     "rainstorm.operators",
+    "rainstorm.sessions",
     "rainstorm.sources",
     "rainstorm.tasks",
 ];

@@ -293,7 +293,8 @@ impl Rights<'_> {
                 Err(only_admins(source.name.span, "manage sources"))
             }
             PipelineCommand::ShowSources => Err(only_admins(Span::empty(), "list sources")),
-            PipelineCommand::ShowSinks => Ok(()),
+            // The leader knows whose session it is.
+            PipelineCommand::ShowSinks | PipelineCommand::TerminateSession(_) => Ok(()),
         }
     }
 

@@ -16,14 +16,15 @@ use super::{Catalog, Column, ColumnKind, Relation, TableDefinition};
 use crate::parse::{interval, parse_declared};
 
 const LOGS: &str = "rainstorm.logs";
-const RELATIONS: &str = "rainstorm.relations";
+const SESSIONS: &str = "rainstorm.sessions";
 
 /// The tables whose rows the cluster supplies when a query runs.
-const OF_CLUSTER: [(&str, &str); 11] = [
+const OF_CLUSTER: [(&str, &str); 12] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
-         address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING"),
+         address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING,
+         clock_skew_ms BIGINT"),
     ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP(3),
          rows_in BIGINT, rows_out BIGINT, checkpoint BIGINT, parallelism INT, generation BIGINT,
          attempt INT, restarts INT, error STRING"),
@@ -43,12 +44,14 @@ const OF_CLUSTER: [(&str, &str); 11] = [
     ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,
          refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING,
          settings MAP<STRING, STRING>"),
+    (SESSIONS, "session_id INT, user_name STRING, protocol STRING, started TIMESTAMP(3), state STRING,
+         since TIMESTAMP(3), statement STRING, lock_mode STRING, lock_table STRING, blocked_by INT"),
 ];
 
 /// The tables whose rows the session supplies when a query is planned.
 const OF_SESSION: [(&str, &str); 7] = [
     (
-        RELATIONS,
+        "rainstorm.relations",
         "schema_name STRING, name STRING, kind STRING, is_temporary BOOLEAN, comment STRING,
          definition STRING, primary_key ARRAY<STRING>,
          columns ARRAY<ROW(name STRING, arrow_type STRING, is_nullable BOOLEAN, comment STRING)>,
@@ -109,10 +112,15 @@ pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> 
 }
 
 impl TableDefinition {
-    /// Returns whether it is `rainstorm.relations`. Clients read that for each query of the
-    /// PostgreSQL catalog, so it prefers the batch engine, which needs no job and no worker.
-    pub(crate) fn lists_relations(&self) -> bool {
-        self.name == RELATIONS
+    /// Returns whether it describes the cluster or the session. Such a table prefers the batch engine,
+    /// which needs no job and no worker.
+    pub(crate) fn is_built_in(&self) -> bool {
+        self.is_system() || system_tables().exact_table(&self.name).is_some()
+    }
+
+    /// Returns whether it is `rainstorm.sessions`, in which every user sees its own sessions.
+    pub(crate) fn lists_sessions(&self) -> bool {
+        self.name == SESSIONS
     }
 }
 

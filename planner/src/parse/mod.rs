@@ -254,7 +254,7 @@ const UNSUPPORTED: &[&str] = &["ALTER", "ANALYZE", "CALL", "LOAD", "MERGE", "UNL
 
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH GRANT INSERT \
-    RESET REVOKE SELECT SET SHOW STOP SUBSCRIBE TRUNCATE UPDATE VALUES WITH";
+    RESET REVOKE SELECT SET SHOW STOP SUBSCRIBE TERMINATE TRUNCATE UPDATE VALUES WITH";
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
 struct StatementParser<'a> {
@@ -317,6 +317,7 @@ impl StatementParser<'_> {
             "REFRESH" => self.parse_refresh(),
             "SUBSCRIBE" => self.parse_subscribe(),
             "STOP" => self.parse_stop_job(),
+            "TERMINATE" => self.parse_terminate(),
             "TRUNCATE" => self.parse_truncate(),
             "COPY" => self.parse_copy(),
             "COMMENT" => self.parse_comment_on(),

@@ -13,27 +13,65 @@ use super::{StatementParser, depth, pipeline};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::statement::{PipelineCommand, Statement, Subscribe, TableName, ViewCommand};
 
-/// Removes `AS OF expression` from a query or a SUBSCRIBE, where it would be taken for an alias, and
-/// returns the expression.
-pub(super) fn take_as_of(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<Box<Expr>>, SqlError> {
-    let (mut level, is_blank) =
-        (0_usize, |it: &TokenWithSpan| matches!(it.token, Token::Whitespace(_)));
-    let outer = tokens.iter().enumerate().filter(|(_, token)| {
+/// A token that is no space, with its index among the tokens of its statement.
+type Indexed<'a> = (usize, &'a TokenWithSpan);
+
+/// Returns the tokens that are within exactly this many parentheses. A parenthesis is within itself only
+/// if it opens.
+fn at_level(tokens: &[TokenWithSpan], wanted: usize) -> Vec<Indexed<'_>> {
+    let mut level = 0_usize;
+    let found = tokens.iter().enumerate().filter(|(_, token)| {
         level = match token.token {
             Token::LParen => level + 1,
             Token::RParen => level.saturating_sub(1),
             _ => level,
         };
-        level == 0 && !is_blank(token)
+        level == wanted && !is_blank(token)
     });
-    let outer: Vec<_> = outer.collect();
-    let is_read = |token| ["SELECT", "WITH", "SUBSCRIBE"].iter().any(|word| is_word(token, word));
-    let is_clause = |words: &&[(usize, &TokenWithSpan)]| {
+    found.collect()
+}
+
+fn is_blank(token: &TokenWithSpan) -> bool {
+    matches!(token.token, Token::Whitespace(_))
+}
+
+fn is_among(words: &[&str], token: &TokenWithSpan) -> bool {
+    words.iter().any(|word| is_word(token, word))
+}
+
+/// Returns the tokens among which a statement may have AS OF. Those of a subquery never count, because the
+/// clause applies to the whole statement.
+fn candidates(tokens: &[TokenWithSpan]) -> Vec<Indexed<'_>> {
+    let outer = at_level(tokens, 0);
+    let has =
+        |words: &[&str], count| outer.iter().take(count).any(|(_, token)| is_among(words, token));
+    if has(&["SELECT", "WITH", "SUBSCRIBE"], 1) {
+        return outer;
+    }
+    if !(has(&["INSERT", "COPY"], 1) || has(&["CREATE"], 1) && has(&["TABLE"], 5)) {
+        return Vec::new();
+    }
+    if has(&["SELECT", "VALUES", "UNION", "EXCEPT", "INTERSECT", "OF"], usize::MAX) {
+        return outer;
+    }
+    // The whole query is in parentheses.
+    let inner = at_level(tokens, 1);
+    let groups = inner.split(|(_, token)| token.token == Token::LParen);
+    let mut queries =
+        groups.filter(|group| group.iter().any(|(_, token)| is_word(token, "SELECT")));
+    queries.next().map(<[_]>::to_vec).unwrap_or_default()
+}
+
+/// Removes `AS OF expression` from a statement, where it would be taken for an alias, and returns the
+/// expression.
+pub(super) fn take_as_of(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<Box<Expr>>, SqlError> {
+    let outer = candidates(tokens);
+    let is_clause = |words: &&[Indexed<'_>]| {
         !is_word(words[0].1, "SYSTEM_TIME")
             && is_word(words[1].1, "AS")
             && is_word(words[2].1, "OF")
     };
-    let found = outer.windows(3).rfind(is_clause).filter(|_| is_read(outer[0].1));
+    let found = outer.windows(3).rfind(is_clause);
     let Some((start, after)) = found.map(|words| (words[1].0, words[2].0 + 1)) else {
         return Ok(None);
     };
@@ -46,7 +84,11 @@ pub(super) fn take_as_of(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<Box<E
     let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
     let mut parser = parser.with_tokens_with_locations(tokens[after..].to_vec());
     let expr = parser.parse_expr().map_err(|it| SqlError::from(it).or_at(tokens[start].span))?;
-    if !is_subscription && parser.peek_token_ref().token != Token::EOF {
+    let next = parser.peek_token_ref();
+    // A semicolon has been put before ON CONFLICT.
+    let ends_query = matches!(next.token, Token::EOF | Token::RParen | Token::SemiColon)
+        || is_among(&["RETURNING", "TO"], next);
+    if !is_subscription && !ends_query {
         let message = "AS OF must be the last clause of a query";
         return Err(SqlError::at(SqlErrorCode::Parse, tokens[start].span, message));
     }

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Token;
 use super::StatementParser;
 use super::tokens::is_word;
 use crate::error::SqlError;
+use crate::statement::{PipelineCommand, Statement};
 use crate::transaction::{
     Isolation, LockMode, LockTables, Modes, TransactionCommand, TransactionStep,
 };
@@ -21,6 +22,18 @@ const LOCK_MODES: [(&str, LockMode); 8] = [
 ];
 
 impl StatementParser<'_> {
+    /// Parses what follows the word TERMINATE.
+    pub(super) fn parse_terminate(&mut self) -> Result<Statement, SqlError> {
+        self.expect("SESSION")?;
+        let token = self.parser.next_token();
+        if let Token::Number(id, _) | Token::SingleQuotedString(id) = &token.token
+            && let Ok(id) = id.parse()
+        {
+            return Ok(super::pipeline::statement(PipelineCommand::TerminateSession(id)));
+        }
+        Ok(self.parser.expected("the id of a session", token)?)
+    }
+
     /// Parses the rest of a statement with this first word, if it controls transactions.
     pub(super) fn parse_transaction(
         &mut self,

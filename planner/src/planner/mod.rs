@@ -14,6 +14,7 @@ mod listings;
 mod materialized;
 mod mutable;
 mod parameters;
+mod past;
 mod prepared;
 mod replace;
 mod schemas;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::ClockRef;
 use rainstorm_functions::{Registry, registry};
 use sqlparser::ast::{Ident, Query};
@@ -225,6 +227,8 @@ struct ScriptPlanner<'a> {
     is_named: bool,
     /// Whether an INSERT is a job if it can be one, because EXPLAIN ANALYZE measures it.
     needs_jobs: bool,
+    /// The AS OF of the current statement.
+    past: Option<Timestamp>,
     /// Whether the script is part of an implicit transaction.
     is_implicit: bool,
     /// The stored definitions of the views that the script builds, by their ids.
@@ -245,6 +249,7 @@ impl<'a> ScriptPlanner<'a> {
             rebuilds: Vec::new(),
             is_named: false,
             needs_jobs: false,
+            past: None,
             is_implicit: false,
             unbuilt: BTreeMap::new(),
             replaced: BTreeMap::new(),

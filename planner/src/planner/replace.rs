@@ -107,6 +107,10 @@ impl ScriptPlanner<'_> {
             PipelineCommand::Subscribe(subscribe) => self.subscribe(subscribe, None, false),
             PipelineCommand::SetHistory(name, length) => self.set_history(&name.name, *length),
             PipelineCommand::ShowHistory(name) => self.show_history(name),
+            PipelineCommand::TerminateSession(id) => {
+                self.push(Step::Pipeline(PipelineStep::TerminateSession(*id)));
+                Ok(())
+            }
             PipelineCommand::ShowSinks => {
                 self.show_sinks();
                 Ok(())

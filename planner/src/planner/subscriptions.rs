@@ -4,21 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::logical_expr::LogicalPlan;
-use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads, Timestamp};
-use rainstorm_core::graph::{BatchQuery, QueryTable};
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::wording::describe_ms;
-use sqlparser::ast::{Expr, Ident, Query};
+use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::catalog::{Column, Relation, TableDefinition};
 use crate::define;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::query::{bind_row_filter, timestamp_of};
 use crate::script::{PipelineStep, Step, Subscription, SubscriptionOptions};
-use crate::settings::ReadSettings;
 use crate::statement::{PipelineCommand, Statement, Subscribe, ViewCommand};
 
 fn invalid(span: Span, message: impl Into<String>) -> SqlError {
@@ -96,43 +92,14 @@ impl ScriptPlanner<'_> {
         let at = timestamp_of(self.context(), at)?;
         let command = if let Statement::Materialized(it) = statement { Some(&**it) } else { None };
         match (statement, command) {
-            (Statement::Query(query), _) => self.select_as_of(query, at, span),
             (_, Some(ViewCommand::Subscribe(name))) => {
                 self.subscribe(&Subscribe::to(name.clone()), Some(at), false)
             }
             (_, Some(ViewCommand::Pipeline(it))) if let PipelineCommand::Subscribe(it) = &**it => {
                 self.subscribe(it, Some(at), false)
             }
-            _ => Err(unsupported(span, "AS OF is supported only for SELECT and SUBSCRIBE").into()),
+            _ => self.read_past(statement, at, span),
         }
-    }
-
-    fn select_as_of(&mut self, query: &Query, at: Timestamp, span: Span) -> Result<(), SqlErrors> {
-        let settings = self.session.settings.clone();
-        self.push(Step::Reading(ReadSettings { as_of: Some(at), ..settings.reads() }));
-        self.session.settings.set("execution.runtime-mode", "batch").map_err(SqlError::from)?;
-        let planned = self.select(query, span);
-        self.session.settings = settings;
-        planned.map_err(|mut errors| {
-            for error in errors.0.iter_mut().filter(|it| it.code == SqlErrorCode::Unsupported) {
-                let help = "AS OF runs in batch mode; an http table needs the hint \
-                            /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */";
-                error.help = Some(help.to_owned());
-            }
-            errors
-        })?;
-        let Some(Step::Batch { query, .. }) = self.steps.last().map(|it| &it.step) else {
-            return Err(
-                unsupported(span, "AS OF is not supported for a query that runs as a job").into()
-            );
-        };
-        if let Some(table) = table_without_history(query) {
-            let message = format!("AS OF cannot read '{table}', which has no history");
-            let help = "only materialized views and tables whose rows Rainstorm stores have one";
-            return Err(unsupported(span, message).with_help(help).into());
-        }
-        self.push(Step::Reading(self.session.settings.reads()));
-        Ok(())
     }
 
     pub(super) fn set_history(&mut self, name: &Ident, length: Duration) -> Result<(), SqlErrors> {
@@ -180,23 +147,4 @@ fn subscribed_columns(table: &TableDefinition, names: &[Ident]) -> Result<Vec<Fi
         fields.push(field.clone());
     }
     Ok(if names.is_empty() { stored } else { fields })
-}
-
-/// Returns the name of a table that a query does not read from the timeline.
-fn table_without_history(query: &BatchQuery) -> Option<String> {
-    let mut found = None;
-    let visit = |node: &LogicalPlan| {
-        if let LogicalPlan::TableScan(scan) = node
-            && let Some(source) = QueryTable::spec_of(&scan.source)
-            && !matches!(
-                ManagedScan::of(&source.options),
-                Ok(Some(ManagedScan { reads: Reads::Rows, .. }))
-            )
-        {
-            found = Some(source.table.clone());
-        }
-        Ok(TreeNodeRecursion::Continue)
-    };
-    query.plan.apply_with_subqueries(visit).ok()?;
-    found
 }

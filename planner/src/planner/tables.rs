@@ -140,7 +140,8 @@ impl ScriptPlanner<'_> {
             source: Box::new(source),
         };
         // The query does not see the new table, which may hide or replace one that it reads.
-        if table.enforced_feature().is_some() {
+        if table.enforced_feature().is_some() || self.past.is_some() {
+            self.check_takes_past(&table, create.name.span)?;
             let bound = BoundWrite::of_insert(self.context(), &insert, &table)?;
             self.flush()?;
             self.check_reached(create.name.span)?;

@@ -50,6 +50,7 @@ impl<'a> Effect<'a> {
                     PipelineCommand::Diff(_)
                     | PipelineCommand::Subscribe(_)
                     | PipelineCommand::ShowHistory(_)
+                    | PipelineCommand::TerminateSession(_)
                     | PipelineCommand::ShowSinks
                     | PipelineCommand::ShowSources
                     | PipelineCommand::Source(_, SourceCommand::ShowCreate) => Self::None,

@@ -123,6 +123,7 @@ impl ScriptPlanner<'_> {
     fn must_write(&self, inserts: &[Insert]) -> bool {
         self.only_insert(inserts).is_some_and(|(_, table)| {
             table.enforced_feature().is_some()
+                || self.past.is_some()
                 || self.is_in_transaction() && query::is_writable(table)
         })
     }

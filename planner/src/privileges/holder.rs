@@ -132,7 +132,9 @@ impl Holder {
         }
         let Some((catalog, _)) = self.access(Namespace::Relation, name) else {
             return match system_tables().exact_table(name) {
-                Some(table) if table.is_system() && self.role == Role::None => {
+                Some(table)
+                    if table.is_system() && !table.lists_sessions() && self.role == Role::None =>
+                {
                     Err(self.lacking(&format!("needs the role reader for {name}")))
                 }
                 _ => Ok(()),

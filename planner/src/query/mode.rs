@@ -8,6 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
 use super::batch::BatchError;
+use super::recent::reads_system;
 use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
@@ -15,7 +16,7 @@ use crate::inspect::describe;
 use crate::lower::Coverage;
 use crate::python::called_functions;
 use crate::settings::RuntimeMode;
-use crate::stream::{AsOf, Recognize, TemporalTable};
+use crate::stream::{AsOf, Recognize, TemporalTable, Watermark};
 use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
 use crate::walk::any_part;
 
@@ -34,7 +35,7 @@ pub(super) enum Planned<S, B> {
 pub(super) struct Inputs {
     /// The name of an unbounded table, if the query reads one.
     pub(super) unbounded: Option<String>,
-    /// Whether all tables are plain files and the query uses no streaming feature.
+    /// Whether all tables are plain files or system tables, and the query uses no streaming feature.
     pub(super) are_files: bool,
     /// Whether the query has constructs that cost much more in streaming than in batch.
     suits_batch: bool,
@@ -81,7 +82,7 @@ impl Inputs {
                         }
                         let connector = table.implementation();
                         let is_file = connector.is_some_and(Connector::prefers_batch_mode);
-                        inputs.are_files &= (is_file && !is_pipe) || table.lists_relations();
+                        inputs.are_files &= (is_file && !is_pipe) || table.is_built_in();
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;
@@ -94,6 +95,8 @@ impl Inputs {
                 // Only the streaming engine reports retractions that match no row.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
                 _ if is_as_of || node_of::<Pinned>(node).is_some() => {}
+                // The logs have a watermark, which matters only to the nodes that use it.
+                _ if node_of::<Watermark>(node).is_some() && reads_system(node) => {}
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 other => inputs.are_files &= !orders_by_arrival(other)?,
             }

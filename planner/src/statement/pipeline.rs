@@ -37,6 +37,8 @@ pub enum PipelineCommand {
     SetHistory(TableName, Duration),
     /// SHOW HISTORY.
     ShowHistory(Ident),
+    /// TERMINATE SESSION.
+    TerminateSession(i64),
 }
 
 /// SUBSCRIBE.

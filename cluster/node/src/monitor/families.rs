@@ -157,6 +157,24 @@ families! {
         MATERIALIZED_VIEW_LAG_SECONDS = "materialized_view_lag_seconds":
             "Time since the rows of the materialized view were last current",
     }
+    Leader ["sink", "state"] {
+        SINK_STATE = "sink_state": "1 if the sink is in this state, otherwise 0",
+    }
+    Leader ["sink"] {
+        SINK_LAG_SECONDS = "sink_lag_seconds": "Time since the sink last had all changes of its input",
+    }
+    Leader ["source", "state"] {
+        SOURCE_STATE = "source_state":
+            "1 if this is the worst state of the shared source and its tables, otherwise 0",
+    }
+    Leader ["source"] {
+        SOURCE_LAG_SECONDS = "source_lag_seconds":
+            "Time since the shared source last had all commits of its database",
+    }
+    Leader ["node"] {
+        CLOCK_SKEW_SECONDS = "clock_skew_seconds":
+            "How far the clock of the node is ahead of the clock of the leader; negative if it is behind",
+    }
     Worker ["job_id", "stage", "subtask"] {
         TASK_BUSY_SECONDS = "task_busy_seconds_total": "Time that the task spent computing",
         TASK_IDLE_SECONDS = "task_idle_seconds_total": "Time that the task spent waiting for input",

@@ -4,6 +4,7 @@
 //! - [`http`] serves them to Prometheus, along with the checks of [`health`].
 //! - [`service`] returns this node's rows of the tables in the schema `rainstorm`, built by
 //!   [`rows`].
+//! - [`skew`] compares the clocks of the nodes.
 //! - [`tables`] gathers those rows from all nodes for a query; [`log_table`] does so for the logs.
 
 mod families;
@@ -13,6 +14,7 @@ mod log_table;
 mod rows;
 mod samples;
 mod service;
+mod skew;
 mod tables;
 
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use rainstorm_sql_service::{Current, Master};
 use rainstorm_worker::Worker;
 
 pub use self::families::{MetricFamily, MetricKind, MetricScope, metric_families};
+pub(crate) use self::skew::Skews;
 pub(crate) use self::tables::ClusterTables;
 use crate::context::Context;
 
@@ -36,6 +39,7 @@ pub(crate) struct Monitor {
     pub(crate) files: Option<Sdfs>,
     pub(crate) current: Option<Current>,
     pub(crate) worker: Option<Worker>,
+    pub(crate) skews: Skews,
 }
 
 impl Monitor {

@@ -1,5 +1,6 @@
 //! Builds the rows of system tables. The engine casts each column to its declared type.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -9,8 +10,10 @@ use arrow::error::ArrowError;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use rainstorm_proto::client::Job;
+use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_sql_service::ViewStatus;
+use rainstorm_sql_service::show::members::table_of_members;
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
@@ -74,6 +77,14 @@ impl<'a, T> Columns<'a, T> {
     pub(super) fn finish(self) -> Rows {
         RecordBatch::try_from_iter(self.columns)
     }
+}
+
+pub(super) fn members(members: &[MemberStatus], skews: &BTreeMap<String, i64>) -> Rows {
+    let shown = table_of_members(members)?;
+    let names = shown.schema_ref().fields().iter().map(|field| field.name().as_str());
+    let skews: Int64Array = members.iter().map(|member| skews.get(&member.name).copied()).collect();
+    let skews = ("clock_skew_ms", Arc::new(skews) as ArrayRef);
+    RecordBatch::try_from_iter(names.zip(shown.columns().iter().cloned()).chain([skews]))
 }
 
 pub(super) fn jobs(jobs: &[Job]) -> Rows {

@@ -8,14 +8,14 @@ use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
-use rainstorm_sql_service::ViewStatus;
+use rainstorm_sql_service::{SourceHealth, ViewStatus};
 use rainstorm_worker::Worker;
 use tokio::time::timeout;
 
 use super::Monitor;
 use super::families::{self, MetricFamily};
 
-/// How long a scrape waits for the states of the views.
+/// How long a scrape waits for the states of the views, sinks and sources.
 const VIEWS_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Labels = Vec<(&'static str, String)>;
@@ -46,6 +46,19 @@ impl Labelled<'_> {
         self.add(family, ns as f64 / 1e9);
     }
 
+    /// Adds a sample for each state, which is 1 for the `current` one.
+    fn state(&mut self, family: &'static MetricFamily, states: &[&str], current: &str) {
+        for state in states {
+            self.with(&[("state", state)]).count(family, u64::from(*state == current));
+        }
+    }
+
+    fn lag(&mut self, family: &'static MetricFamily, ms: Option<i64>) {
+        if let Some(ms) = ms {
+            self.add(family, ms as f64 / 1e3);
+        }
+    }
+
     fn with(&mut self, labels: &[(&'static str, &dyn ToString)]) -> Labelled<'_> {
         let more = labels.iter().map(|(key, value)| (*key, value.to_string()));
         Labelled(self.0, self.1.iter().cloned().chain(more).collect())
@@ -63,8 +76,20 @@ impl Monitor {
         if let Some(master) = self.leader() {
             sample_jobs(&master.jobs(), all);
             // The other metrics must not depend on the catalog.
-            if let Ok(Ok(views)) = timeout(VIEWS_TIMEOUT, master.materialized_views()).await {
-                sample_views(&views, self.node.clock.now_ms(), all);
+            let of_catalog = async {
+                tokio::try_join!(master.materialized_views(), master.sinks(), master.sources())
+            };
+            if let Ok(Ok((views, sinks, sources))) =
+                timeout(VIEWS_TIMEOUT, Box::pin(of_catalog)).await
+            {
+                let now_ms = self.node.clock.now_ms();
+                sample_views(&views, now_ms, all);
+                sample_sinks(&sinks, now_ms, all);
+                sample_sources(&sources, now_ms, all);
+            }
+            for (node, skew_ms) in self.skews.list() {
+                all.with(&[("node", &node)])
+                    .add(&families::CLOCK_SKEW_SECONDS, skew_ms as f64 / 1e3);
             }
         }
         for (job, task) in self.worker.iter().flat_map(Worker::measures) {
@@ -179,13 +204,25 @@ fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
 fn sample_views(views: &[ViewStatus], now_ms: TimestampMs, all: &mut Labelled<'_>) {
     for view in views {
         let own = &mut all.with(&[("view", &view.name)]);
-        for state in ViewStatus::STATES {
-            let is_in = u64::from(view.state == state);
-            own.with(&[("state", &state)]).count(&families::MATERIALIZED_VIEW_STATE, is_in);
-        }
-        if let Some(lag_ms) = view.lag_ms(now_ms) {
-            own.add(&families::MATERIALIZED_VIEW_LAG_SECONDS, lag_ms as f64 / 1e3);
-        }
+        own.state(&families::MATERIALIZED_VIEW_STATE, &ViewStatus::STATES, view.state);
+        own.lag(&families::MATERIALIZED_VIEW_LAG_SECONDS, view.lag_ms(now_ms));
+    }
+}
+
+fn sample_sinks(sinks: &[ViewStatus], now_ms: TimestampMs, all: &mut Labelled<'_>) {
+    for sink in sinks {
+        let own = &mut all.with(&[("sink", &sink.name)]);
+        own.state(&families::SINK_STATE, &ViewStatus::STATES, sink.state);
+        own.lag(&families::SINK_LAG_SECONDS, sink.lag_ms(now_ms));
+    }
+}
+
+fn sample_sources(sources: &[SourceHealth], now_ms: TimestampMs, all: &mut Labelled<'_>) {
+    for source in sources {
+        let own = &mut all.with(&[("source", &source.name)]);
+        own.state(&families::SOURCE_STATE, &SourceHealth::STATES, source.state);
+        let lag_ms = source.complete_until_ms.map(|until_ms| (now_ms - until_ms).max(0));
+        own.lag(&families::SOURCE_LAG_SECONDS, lag_ms);
     }
 }
 

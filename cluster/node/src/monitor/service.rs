@@ -5,11 +5,11 @@ use rainstorm_jobs::codec::encode_streams;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::monitor::monitor_server::{self, MonitorServer};
 use rainstorm_proto::monitor::{TableReply, TableRequest};
-use rainstorm_sql_service::show::members::table_of_members;
 use tonic::{Request, Response, Status};
 
 use super::Monitor;
 use super::rows::{self, Columns, Rows};
+use super::skew::CLOCK_TABLE;
 
 impl Monitor {
     /// Returns the gRPC service.
@@ -21,7 +21,10 @@ impl Monitor {
         let leader =
             || self.leader().ok_or_else(|| Status::unavailable("this master is not the leader"));
         Ok(match table {
-            "members" => table_of_members(&leader()?.members()),
+            "members" => rows::members(&leader()?.members(), &self.skews.list()),
+            CLOCK_TABLE => {
+                Columns::of(&[self.node.clock.now_ms()]).number("now_ms", &|ms| Some(*ms)).finish()
+            }
             "jobs" => rows::jobs(&leader()?.jobs()),
             "tasks" => rows::tasks(&leader()?.jobs()),
             "operators" => rows::operators(&leader()?.jobs(), self.node.clock.now_ms()),

@@ -41,6 +41,11 @@ impl SystemTables for ClusterTables {
     fn read(&self, scan: SystemScan) -> BoxStream<'static, Result<SystemRows>> {
         let rows = match &*scan.table {
             "logs" => return log_table::read(self.0.clone(), &scan),
+            // The leader gives a batch query the sessions that its user may see.
+            "sessions" => {
+                let message = "rainstorm.sessions can be read only by a query in batch mode, and not by a job";
+                stream::iter([Err(Error::Invalid(message.to_owned()))]).boxed()
+            }
             "files" => self.0.files.list(None).chunks(TARGET_BATCH_ROWS).map(file_rows).boxed(),
             _ => {
                 let all = gather(self.0.clone(), scan.table);
@@ -90,7 +95,11 @@ async fn ask_member(node: &Context, member: MemberStatus, table: &str) -> Result
     }
 }
 
-async fn ask(who: &str, connection: Connection, table: &str) -> Result<Vec<RecordBatch>> {
+pub(super) async fn ask(
+    who: &str,
+    connection: Connection,
+    table: &str,
+) -> Result<Vec<RecordBatch>> {
     let failed = |status: Status| missing(table, who, status.message());
     let mut client = MonitorClient::new(connection).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let mut request = Request::new(TableRequest { name: table.to_owned() });

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use crate::context::Context;
+use crate::monitor::Skews;
 
 /// The interval at which the Raft group and the ring layout are reconciled with the membership.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,6 +32,7 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct MasterRole {
     files: Sdfs,
     current: watch::Sender<Option<Arc<Master>>>,
+    skews: Skews,
     tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -66,17 +68,24 @@ impl MasterRole {
             current.clone(),
             open_term,
         );
+        let skews = Skews::default();
         let tasks = vec![
+            tokio::spawn(skews.clone().measure(context.clone(), current.subscribe())),
             tokio::spawn(follow_leadership),
             tokio::spawn(reconcile(files.clone(), context, current.subscribe())),
         ];
         let tasks = tasks.into_iter().map(AbortOnDropHandle::new).collect();
-        Ok(Self { files, current, tasks })
+        Ok(Self { files, current, skews, tasks })
     }
 
     /// Returns a receiver of this node's master, which is `None` unless the node is the leader.
     pub(super) fn current(&self) -> Current {
         self.current.subscribe()
+    }
+
+    /// Returns the skews of the other nodes' clocks, which it measures while it is the leader.
+    pub(super) fn skews(&self) -> Skews {
+        self.skews.clone()
     }
 
     /// Transfers leadership, so that another master adopts the submitted jobs. Cancels all other

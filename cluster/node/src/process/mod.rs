@@ -346,6 +346,7 @@ fn monitor(
         files: context.records.clone(),
         current: master.map(MasterRole::current),
         worker: worker.map(WorkerRole::worker),
+        skews: master.map(MasterRole::skews).unwrap_or_default(),
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Snapshot {
     pub(super) privileges: Privileges,
     /// The number by which a client cancels the session's statements.
     pub(super) backend: i32,
+    /// The ids of the sessions that it may terminate.
+    pub(super) sessions: Vec<i64>,
     /// The session's user.
     pub(super) user: String,
     pub(super) settings: Vec<(&'static str, String)>,
@@ -48,16 +50,26 @@ pub(crate) struct Assignment {
     pub(crate) is_local: bool,
 }
 
+/// What a query has asked for. It is done after the query.
+#[derive(Default)]
+pub(super) struct Effects {
+    /// The calls of `set_config`.
+    pub(super) assignments: Vec<Assignment>,
+    /// The ids of the sessions to terminate.
+    pub(super) terminations: Vec<i64>,
+    pub(super) warnings: Vec<String>,
+}
+
 pub(super) struct Context {
     pub(super) objects: Objects,
     pub(super) roles: Roles,
     pub(super) privileges: Privileges,
     pub(super) backend: i32,
+    pub(super) sessions: Vec<i64>,
     pub(super) user: String,
     pub(super) settings: Vec<(&'static str, String)>,
     pub(super) parameters: Vec<Value>,
-    /// The calls of `set_config`, which take effect after the query.
-    pub(super) assignments: RefCell<Vec<Assignment>>,
+    pub(super) effects: RefCell<Effects>,
     depth: Cell<usize>,
     steps: Cell<usize>,
     bytes: Cell<usize>,
@@ -67,18 +79,20 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn new(snapshot: Snapshot, parameters: Vec<Value>) -> Self {
-        let Snapshot { objects, roles, privileges, backend, user, mut settings } = snapshot;
+        let Snapshot { objects, roles, privileges, backend, sessions, user, mut settings } =
+            snapshot;
         settings.extend(LIMITS.map(|(name, value)| (name, value.to_owned())));
-        let (assignments, depth, steps, bytes, patterns, tables) = Default::default();
+        let (effects, depth, steps, bytes, patterns, tables) = Default::default();
         Self {
             objects,
             roles,
             privileges,
             backend,
+            sessions,
             user,
             settings,
             parameters,
-            assignments,
+            effects,
             depth,
             steps,
             bytes,

@@ -62,6 +62,7 @@ static OF_CATALOG: &[Function] = &[
     function("has_any_column_privilege", &[TEXT, TEXT, TEXT], 3, BOOL, privileges::on_table),
     function("acldefault", &[TEXT, OID], 2, TEXTS, |it| Ok(privileges::of_owner(it.text(0), &role_name(it.context, it.int(1))?).into_iter().collect())),
     function("pg_backend_pid", &[], 0, INT4, |it| Ok(i64::from(it.context.backend).into())),
+    function("pg_terminate_backend", &[INT8, INT8], 1, BOOL, |it| Ok(terminate_backend(it).into())),
     function("current_setting", &[TEXT, BOOL], 1, TEXT, current_setting),
     function("set_config", &[TEXT, TEXT, BOOL], 3, TEXT, set_config),
     function("pg_my_temp_schema", &[], 0, OID, |_| Ok(0.into())),
@@ -156,6 +157,9 @@ pub(super) fn is_only_in_planner(word: &Word, has_parentheses: bool) -> bool {
 pub(super) fn reads_objects(word: &str) -> bool {
     let word = word.to_lowercase();
     let takes_id = |it: &Function| it.parameters.first().is_some_and(|it| it.base.is_integer());
+    if word == "pg_terminate_backend" {
+        return false;
+    }
     word.ends_with("regclass") || word.ends_with("_privilege") || find(&word).is_some_and(takes_id)
 }
 
@@ -203,6 +207,18 @@ fn user(call: &Call<'_>) -> Result<Datum> {
     Ok(call.context.user.as_str().into())
 }
 
+/// Asks for the termination of a session, and returns whether the user may do that.
+fn terminate_backend(call: &Call<'_>) -> bool {
+    let (id, mut effects) = (call.int(0), call.context.effects.borrow_mut());
+    let is_allowed = call.context.sessions.contains(&id);
+    if is_allowed {
+        effects.terminations.push(id);
+    } else {
+        effects.warnings.push(format!("there is no session {id}, or it belongs to another user"));
+    }
+    is_allowed
+}
+
 fn has_database_privilege(call: &Call<'_>) -> Result<Datum> {
     if call.text(1) == DATABASE && call.text(2).eq_ignore_ascii_case("CONNECT") {
         return Ok(true.into());
@@ -223,7 +239,11 @@ fn current_setting(call: &Call<'_>) -> Result<Datum> {
 fn set_config(call: &Call<'_>) -> Result<Datum> {
     call.context.hold(size_of::<Assignment>() + call.text(0).len() + call.text(1).len())?;
     let (name, value) = (call.text(0).to_owned(), call.text(1).to_owned());
-    call.context.assignments.borrow_mut().push(Assignment { name, value, is_local: call.flag(2) });
+    call.context.effects.borrow_mut().assignments.push(Assignment {
+        name,
+        value,
+        is_local: call.flag(2),
+    });
     Ok(call.text(1).into())
 }
 

@@ -34,10 +34,11 @@ use rainstorm_sql_service::planning_threads;
 use rainstorm_sql_service::service::error::Result;
 use rainstorm_sql_service::service::rows::{Columns, Execution};
 use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use self::context::{Assignment, Context};
+use self::context::{Assignment, Context, Effects};
 pub(super) use self::dump::check_unbounded_copy;
 use self::objects::{INFORMATION_SCHEMA, PG_CATALOG};
 pub(super) use self::session_values::with_session_values;
@@ -106,24 +107,33 @@ pub(super) async fn execute(
     session: &mut Session,
     settings: &Settings,
 ) -> Result<(Execution, Vec<Assignment>)> {
-    let (rows, (assignments, warnings)) =
+    let (rows, Effects { assignments, terminations, warnings }) =
         evaluate(sql, values, session, settings, query::run).await?;
+    for id in terminations {
+        let statement = format!("TERMINATE SESSION {id}");
+        match Box::pin(snapshot::rows_of(session, &statement, |_, _| Some(()))).await {
+            // A session that has ended meanwhile needs no termination.
+            Err(error) if error.state != sql_state::UNDEFINED_OBJECT => return Err(error),
+            _ => {}
+        }
+    }
     Ok((Execution::of_rows(columns_of(&rows), rows).after_warnings(warnings), assignments))
 }
 
-/// Returns the result of a query, with its assignments and its warnings.
+/// Returns the result of a query, with its effects.
 async fn evaluate(
     sql: &StatementText,
     values: &[Value],
     session: &mut Session,
     settings: &Settings,
     action: fn(&str, &Context) -> Result<RecordBatch>,
-) -> Result<(RecordBatch, (Vec<Assignment>, Vec<String>))> {
+) -> Result<(RecordBatch, Effects)> {
     let (snapshot, warnings) = Box::pin(snapshot::read(sql, values, session, settings)).await?;
     let (text, values) = (sql.text().to_owned(), values.to_vec());
     planning_threads::on_thread(move || {
         let context = Context::new(snapshot, values);
-        Ok((action(&text, &context)?, (context.assignments.take(), warnings)))
+        context.effects.borrow_mut().warnings = warnings;
+        Ok((action(&text, &context)?, context.effects.take()))
     })
     .await?
 }

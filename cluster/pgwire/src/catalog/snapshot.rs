@@ -75,8 +75,13 @@ pub(super) async fn read(
             privileges.read_user(session, &other, true).await?;
         }
     }
+    let mut sessions = Vec::new();
+    if names(&["pg_terminate_backend"]) {
+        let id = |rows: &_, row| string(rows, "session_id", row)?.parse().ok();
+        sessions = rows_of(session, "SELECT session_id FROM rainstorm.sessions", id).await?;
+    }
     let (backend, settings) = (settings.backend, settings.all(session));
-    Ok((Snapshot { objects, roles, privileges, backend, user, settings }, warnings))
+    Ok((Snapshot { objects, roles, privileges, backend, sessions, user, settings }, warnings))
 }
 
 /// Returns the strings in a query and in its parameters, in lower case.

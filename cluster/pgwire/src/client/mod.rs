@@ -39,7 +39,6 @@ const CURSORS_MAX: usize = 16;
 
 /// One client's session, and what the protocol adds to it.
 pub(super) struct Client {
-    leaders: Arc<Leaders>,
     pub(super) session: Session,
     pub(super) settings: Settings,
     pub(super) out: Writer,
@@ -80,7 +79,6 @@ pub(super) enum Started {
 impl Client {
     pub(super) fn new(leaders: &Arc<Leaders>, out: Writer) -> Self {
         Self {
-            leaders: Arc::clone(leaders),
             session: Session::open(leaders),
             settings: Settings::default(),
             out,
@@ -350,7 +348,7 @@ impl Client {
             return Err(StatementError::new(sql_state::ACTIVE_TRANSACTION, message));
         }
         (self.cursors, self.statements) = Default::default();
-        self.session = Session::open(&self.leaders);
+        self.session.discard();
         self.settings.reset_all(&mut self.session).await
     }
 }

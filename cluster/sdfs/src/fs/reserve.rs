@@ -31,12 +31,18 @@ pub async fn using_reserve<T>(work: impl Future<Output = T>) -> T {
     MAY_USE_RESERVE.scope((), work).await
 }
 
+/// Returns whether the caller runs within [`using_reserve`].
+#[doc(hidden)]
+pub fn is_using_reserve() -> bool {
+    MAY_USE_RESERVE.try_with(|()| ()).is_ok()
+}
+
 impl Sdfs {
     /// Returns whether a write of this size may use the reserve. It must leave half of the free space
     /// for deletes, unless it is so small that the log's own reserve takes it.
     pub(super) fn may_use_reserve(&self, size: usize) -> bool {
         let has_room = |space: Space| size as u64 <= space.available_bytes / 2;
-        MAY_USE_RESERVE.try_with(|()| ()).is_ok()
+        is_using_reserve()
             && size <= WRITE_BYTES_MAX
             && (size <= INLINE_BYTES || self.space().is_some_and(has_room))
     }
@@ -51,9 +57,18 @@ impl Sdfs {
     /// Returns whether the disk of any node that answers is full.
     #[doc(hidden)]
     pub async fn has_full_disk(&self) -> bool {
+        self.lacks_room_for(0).await
+    }
+
+    /// Returns whether the disk of any node that answers would be full with this many more bytes.
+    #[doc(hidden)]
+    pub async fn lacks_room_for(&self, bytes: u64) -> bool {
+        let would_be_full = |space: Space| {
+            is_full(Space { available_bytes: space.available_bytes.saturating_sub(bytes), ..space })
+        };
         let others = self.addresses().into_keys().filter(|node| *node != self.node());
         let spaces = join_all(others.map(|node| self.space_of(node))).await;
-        spaces.into_iter().chain([self.space()]).flatten().any(is_full)
+        spaces.into_iter().chain([self.space()]).flatten().any(would_be_full)
     }
 
     fn space(&self) -> Option<Space> {

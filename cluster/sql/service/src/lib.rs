@@ -76,6 +76,8 @@ pub use self::inference::FileInference;
 #[doc(hidden)]
 pub use self::limits::{QueryLimits, Quota};
 pub use self::master::Master;
+#[doc(hidden)]
+pub use self::script::sources::health::SourceHealth;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;

@@ -16,9 +16,11 @@ use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
 use crate::script::mutable::StoppedFollowers;
+use crate::script::sources::health::SourceHealth;
 use crate::script::views::Views;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
+use crate::session::clients::Clients;
 use crate::session::floors::Floors;
 use crate::statements::Statements;
 
@@ -73,6 +75,7 @@ impl Master {
             sequences: Arc::default(),
             transactions: script::transaction::Transactions::default(),
             floors: Floors::default(),
+            clients: Clients::new(&node.clock),
             routers: crate::subscription::Routers::default(),
             stopped_followers: StoppedFollowers::default(),
             purging: tokio::sync::Mutex::default(),
@@ -117,6 +120,24 @@ impl Master {
     /// If the catalog cannot be read.
     pub async fn materialized_views(&self) -> Result<Vec<ViewStatus>, Error> {
         self.scripts.view_statuses().await
+    }
+
+    /// Describes the sinks, each of which has the states of a view.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    #[doc(hidden)]
+    pub async fn sinks(&self) -> Result<Vec<ViewStatus>, Error> {
+        self.scripts.sink_statuses().await
+    }
+
+    /// Describes the sources of CREATE SOURCE.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    #[doc(hidden)]
+    pub async fn sources(&self) -> Result<Vec<SourceHealth>, Error> {
+        self.scripts.source_health().await
     }
 
     /// Lists all nodes with their administrative states.

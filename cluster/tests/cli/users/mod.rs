@@ -7,6 +7,7 @@ mod logins;
 mod owners;
 mod rights;
 mod routes;
+mod sessions;
 
 use std::path::Path;
 

@@ -22,6 +22,11 @@ async fn a_sink_continues_after_a_suspension_and_the_replacement_of_its_view() {
 
     cluster.sql(&format!("{create}; ALTER SINK out SUSPEND; UPDATE t SET n = n + 1")).await;
     assert!(cluster.sql("SHOW SINKS").await[0].starts_with("out,v,filesystem,suspended"));
+    let metrics = "SELECT name, labels['state'] FROM rainstorm.metrics
+        WHERE labels['sink'] = 'out' AND value > 0";
+    cluster
+        .shows(metrics, &["rainstorm_sink_lag_seconds,", "rainstorm_sink_state,suspended"])
+        .await;
     let replace = "CREATE OR REPLACE MATERIALIZED VIEW v AS
         SELECT k, 10 * SUM(n) AS s, COUNT(*) AS c, 0 AS more FROM t GROUP BY k";
     let stderr = cluster.attempt(replace).await.stderr;

@@ -142,3 +142,45 @@ async fn as_of_reads_the_history_and_no_further() {
         cluster.refuses(statement, "is beyond the history of 't'").await;
     }
 }
+
+#[tokio::test]
+async fn a_wrong_delete_is_undone_from_the_history() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let tables = [("keyed", "PRIMARY KEY"), ("plain", "")].map(|(table, key)| {
+        format!(
+            "CREATE TABLE {table} (id INT {key}, n INT);
+            ALTER TABLE {table} SET HISTORY = INTERVAL '1' HOUR;
+            INSERT INTO {table} VALUES (1, 1), (2, 2), (3, 3);"
+        )
+    });
+    cluster.sql(&tables.concat()).await;
+    let at = cluster.sql("SHOW HISTORY plain").await[0].split(',').nth(2).unwrap().to_owned();
+    let wrong = "DELETE FROM keyed WHERE id > 1; DELETE FROM plain; UPDATE keyed SET n = 9";
+    let repairs = format!(
+        "{wrong}; INSERT INTO keyed SELECT * FROM keyed AS OF {at} ON CONFLICT DO NOTHING;
+        CREATE TABLE saved AS SELECT * FROM plain WHERE id > 1 AS OF {at};
+        INSERT INTO plain (id, n) (SELECT * FROM plain AS OF {at});
+        COPY (SELECT * FROM keyed WHERE id = 1 AS OF {at}) TO 'sdfs:///one.csv';
+        COPY keyed AS OF {at} TO 'sdfs:///all.csv'"
+    );
+    cluster.sql(&repairs).await;
+    for (relation, rows) in [
+        ("keyed", "1,9 2,2 3,3"),
+        ("saved", "2,2 3,3"),
+        ("plain", "1,1 2,2 3,3"),
+        ("'sdfs:///one.csv'", "1,1"),
+        ("'sdfs:///all.csv'", "1,1 2,2 3,3"),
+    ] {
+        assert_eq!(cluster.sql(&format!("SELECT * FROM {relation}")).await.join(" "), rows);
+    }
+    let outside = "CREATE TABLE hole (n INT) WITH ('connector' = 'blackhole')";
+    for (statement, reason) in [
+        (format!("{outside}; INSERT INTO hole SELECT n FROM plain AS OF {at}"), "writing 'hole'"),
+        (format!("INSERT INTO plain SELECT * FROM 'sdfs:///all.csv' AS OF {at}"), "no history"),
+        (format!("INSERT INTO plain SELECT * FROM (SELECT * FROM plain AS OF {at})"), "expected"),
+        ("CREATE TABLE early AS SELECT * FROM plain AS OF 1000".to_owned(), "beyond the history"),
+        ("SELECT * FROM early".to_owned(), "early"),
+    ] {
+        cluster.refuses(&statement, reason).await;
+    }
+}

@@ -13,6 +13,7 @@ use rainstorm_core::connector::upstream::{
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_core::time::TimestampMs;
 use rainstorm_core::time::is_instant;
 use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -208,7 +209,14 @@ impl Upstream for Mirror {
             Follower::start(&self.server, position, tables, has_history, Arc::clone(&obstacle))
                 .await?;
         let action = format!("read the log of MySQL at {}", self.server);
-        Ok(Box::new(MirrorLog { follower, tables: described, obstacle, action }))
+        Ok(Box::new(MirrorLog {
+            committed_ms: None,
+            has_new_commits: false,
+            follower,
+            tables: described,
+            obstacle,
+            action,
+        }))
     }
 }
 
@@ -240,6 +248,9 @@ struct MirrorLog {
     obstacle: Obstacle,
     /// What the log does, for errors.
     action: String,
+    /// The latest commit time, and whether the last end has brought that commit.
+    committed_ms: Option<TimestampMs>,
+    has_new_commits: bool,
 }
 
 #[async_trait]
@@ -257,7 +268,9 @@ impl Log for MirrorLog {
                 LogEvent::Changes(table, changes)
             }
             Event::Truncation(table, transaction) => LogEvent::Truncation(table, transaction),
-            Event::End(End { position, definitions, .. }) => {
+            Event::End(End { position, definitions, time }) => {
+                // The server sends a heartbeat only if it has no commit to send.
+                self.has_new_commits = std::mem::replace(&mut self.committed_ms, time) != time;
                 let states = definitions.into_iter().map(|(table, definition)| {
                     (table, State { since: self.tables[table].1.clone(), definition }.encode())
                 });
@@ -271,6 +284,10 @@ impl Log for MirrorLog {
 
     fn obstacle(&self) -> Option<String> {
         self.obstacle.borrow().clone()
+    }
+
+    fn complete_until(&self) -> Option<TimestampMs> {
+        self.committed_ms.filter(|_| self.has_new_commits)
     }
 }
 

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::Lease;
 use super::timeline::schema_text;
 use crate::Result;
+use crate::time::TimestampMs;
 
 /// The name of a table in the database.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -191,6 +192,13 @@ pub trait Log: Send {
 
     /// Returns why the log does not advance, if it does not and the cause is known.
     fn obstacle(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the time, by the database's clock, up to which the last end has all commits. `None`
+    /// stands for the present.
+    #[doc(hidden)]
+    fn complete_until(&self) -> Option<TimestampMs> {
         None
     }
 }

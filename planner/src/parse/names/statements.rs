@@ -161,8 +161,10 @@ fn of_pipeline_command(command: &mut PipelineCommand, visit: Visit<'_>) {
         | PipelineCommand::ShowHistory(name)
         | PipelineCommand::Diff(name) => visit(name, Place::Existing),
         // The tables of a source are named within it.
-        PipelineCommand::Source(..) | PipelineCommand::ShowSinks | PipelineCommand::ShowSources => {
-        }
+        PipelineCommand::Source(..)
+        | PipelineCommand::ShowSinks
+        | PipelineCommand::ShowSources
+        | PipelineCommand::TerminateSession(_) => {}
     }
 }
 

@@ -64,7 +64,7 @@ class RainstormConnectionManager(PostgresConnectionManager):
             self.add_query(statement, auto_begin=False)
 
     def cancel(self, connection: Connection) -> None:
-        """Sends a cancel request, because Rainstorm has no `pg_terminate_backend`."""
+        """Sends a cancel request, which needs no second session."""
         # The connection may have been closed.
         with suppress(psycopg2.InterfaceError):
             connection.handle.cancel()

@@ -20,16 +20,11 @@ use rainstorm_proto::client::{
     RemoveJobsRequest, RemoveSavepointReply, RemoveSavepointRequest, SavepointReply,
     SavepointRequest,
 };
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::users::until_revoked;
 use super::{Current, leader};
 use crate::script::stop::NotStopped;
-
-/// The capacity of the queue of events for a client.
-const QUEUED_EVENTS: usize = 16;
 
 /// The size limit for the jobs in one reply. Failed jobs can have long errors.
 const JOBS_BYTES: usize = 16 << 20;
@@ -85,16 +80,14 @@ impl ClientService for ClientApi {
         &self,
         request: Request<ExecuteRequest>,
     ) -> Result<Response<Self::ExecuteStream>, Status> {
-        let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
-        let scripts = Arc::clone(&leader(&self.0)?.scripts);
-        let request = request.into_inner();
-        let stream: Self::ExecuteStream = match request.variables.get(USER).cloned() {
-            Some(user) => {
-                Box::pin(until_revoked(receiver, Arc::clone(&scripts.planner.users), user))
-            }
-            None => Box::pin(ReceiverStream::new(receiver)),
+        let (scripts, request) = (Arc::clone(&leader(&self.0)?.scripts), request.into_inner());
+        let (users, user) =
+            (Arc::clone(&scripts.planner.users), request.variables.get(USER).cloned());
+        let events = scripts.start_request(request);
+        let stream: Self::ExecuteStream = match user {
+            Some(user) => Box::pin(until_revoked(events, users, user)),
+            None => events,
         };
-        tokio::spawn(scripts.execute(request, None, events));
         Ok(Response::new(stream))
     }
 

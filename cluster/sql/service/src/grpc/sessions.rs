@@ -58,6 +58,7 @@ impl SessionsService for SessionApi {
             master.scripts.transactions.close(&open.id);
         }
         sessions.close(&session);
+        master.scripts.clients.close(&session);
         Ok(Response::new(CloseSessionReply {}))
     }
 }

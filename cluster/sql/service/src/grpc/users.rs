@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use futures::{Stream, stream};
+use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use rainstorm_proto::client::ExecuteEvent;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::session::users_server::Users as UsersService;
 use rainstorm_proto::session::{GetLoginRequest, Login};
-use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
 use super::{Current, leader};
@@ -34,7 +33,7 @@ impl UsersService for UserApi {
 /// Passes on the events of a statement until its user is dropped or demoted. The statement then
 /// stops as if its client had disconnected.
 pub(super) fn until_revoked(
-    events: mpsc::Receiver<Result<ExecuteEvent, Status>>,
+    events: BoxStream<'static, Result<ExecuteEvent, Status>>,
     users: Arc<Users>,
     identity: String,
 ) -> impl Stream<Item = Result<ExecuteEvent, Status>> + Send {
@@ -46,7 +45,7 @@ pub(super) fn until_revoked(
             failed = &mut revoked => {
                 return Some((Ok(ExecuteEvent { event: Some(Event::Failed(failed)) }), None));
             }
-            event = events.recv() => event?,
+            event = events.next() => event?,
         };
         Some((event, Some((events, revoked))))
     })

@@ -12,6 +12,8 @@
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
+//! - [`full_disk`]: removes rows although the disks are full
+//! - [`sessions`]: lists and terminates the sessions of clients
 //! - [`history`]: reads the past of relations
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
@@ -25,6 +27,7 @@ pub(crate) mod conclusion;
 mod copy;
 mod describe;
 mod follow;
+mod full_disk;
 mod history;
 mod job;
 mod location;
@@ -37,6 +40,7 @@ mod purge;
 pub(crate) mod reading;
 mod remove;
 pub(crate) mod resume;
+mod sessions;
 pub(crate) mod sources;
 mod start;
 mod step;
@@ -89,6 +93,7 @@ use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::quoting::Quoting;
 use crate::rescale::Rescaler;
+use crate::session::clients::{Client, Clients};
 use crate::session::floors::{Floor, Floors};
 use crate::statements::Statements;
 use crate::subscription::Routers;
@@ -114,6 +119,7 @@ pub(crate) struct Scripts {
     pub(crate) sequences: Arc<write::sequences::Sequences>,
     pub(crate) transactions: Transactions,
     pub(crate) floors: Floors,
+    pub(crate) clients: Clients,
     pub(crate) routers: Routers,
     pub(crate) stopped_followers: StoppedFollowers,
     /// Held while directories are marked for a purge, or deleted.
@@ -214,6 +220,8 @@ pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
     user: Option<User>,
+    /// The client that waits for it.
+    client: Option<Arc<Client>>,
     accounts: Accounts,
     quoting: Quoting,
     /// The user under which its jobs are listed. Unlike `user`, a resumed script keeps it.
@@ -296,6 +304,7 @@ impl ScriptRun {
         let (floor, quoting) = (scripts.floors.of(request), Reader::quoting_for(planned));
         let reader = Reader { floor, settings: planned.reads, quoting };
         Ok(Self {
+            client: scripts.clients.of(request),
             scripts,
             reader: reader.into(),
             transaction: transaction.into(),

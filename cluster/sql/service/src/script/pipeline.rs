@@ -32,6 +32,7 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         | PipelineStep::CheckPython(_)
         | PipelineStep::CreateExternal { .. }
         | PipelineStep::SetHistory(..)
+        | PipelineStep::TerminateSession(_)
         | PipelineStep::Source { .. } => None,
     }
 }
@@ -39,7 +40,12 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
 /// Returns whether a step acts on an object of the shared catalog, which a script may not do.
 pub(super) fn changes_catalog(step: &PipelineStep) -> bool {
     columns_of(step).is_none()
-        && !matches!(step, PipelineStep::CheckPython(_) | PipelineStep::CreateExternal { .. })
+        && !matches!(
+            step,
+            PipelineStep::CheckPython(_)
+                | PipelineStep::CreateExternal { .. }
+                | PipelineStep::TerminateSession(_)
+        )
 }
 
 impl ScriptRun {
@@ -89,6 +95,7 @@ impl ScriptRun {
             PipelineStep::SetHistory(relation, length) => {
                 return Ok(scripts.timeline().await?.set_history(relation, *length).await?);
             }
+            PipelineStep::TerminateSession(id) => self.terminate_session(*id, events).boxed(),
             PipelineStep::CheckPython(_) => return Ok(()),
             PipelineStep::ShowHistory(relation) => {
                 return show(events, history_columns(), vec![scripts.history_row(relation).await?])

@@ -11,6 +11,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::access::{log_ddl, may_remove_privileges};
+use super::full_disk::deleted_by;
 use super::transaction::Current;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
@@ -64,7 +65,7 @@ impl Scripts {
                 let _turn = implicit.turn.lock().await;
                 self.commit_implicit(&implicit, &self.floors.of(request)).await?;
             }
-            if let Some(wait) = self.removal_wait(&planned, transaction) {
+            if let Some(wait) = self.removal_wait(request, &planned, transaction) {
                 let timeout = planned.timeouts.first().copied().flatten();
                 let wait = self.statements.with_timeout(timeout, Box::pin(wait));
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
@@ -74,7 +75,10 @@ impl Scripts {
             Box::pin(self.check_first_changes(&planned)).await?;
             let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
             // The commit is never interrupted: the cached catalog must match the stored one.
-            if self.planner.commit(&request.session, &planned).await? {
+            let committed = self.planner.commit(&request.session, &planned).await;
+            // The first DELETE of a table changes its definition.
+            let deleted = deleted_by(&planned.steps);
+            if self.with_remedy(&deleted, committed).await? {
                 if resumed.is_none() {
                     log_ddl(&planned);
                 }

@@ -285,7 +285,7 @@ impl ScriptRun {
             ManagedScan::of(&scan.options).ok().flatten().is_some_and(|it| it.reads == Reads::Files)
         };
         let (needs_pins, mut context) =
-            (scans.iter().any(reads_files), self.scripts.node.connectors.clone());
+            (scans.iter().any(reads_files), self.context_with_sessions(&scans)?);
         let Some((timeline, read)) = self.read_scans(scans, false, events).await? else {
             return Ok(context);
         };

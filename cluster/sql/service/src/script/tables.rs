@@ -8,17 +8,15 @@ use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
+use rainstorm_engine::graph::SinkSpec;
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::LockMode;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_sdfs::using_reserve;
 
 use super::ScriptRun;
 use crate::events::{Events, Stop, send, show};
-use crate::own_thread::on_own_thread;
 
 /// The column of SHOW PARTITIONS.
 pub(super) const PARTITION_COLUMN: &str = "partition name";
@@ -44,15 +42,6 @@ pub(super) fn created_by(steps: &[Step]) -> Vec<CreatedTable> {
 /// Returns the warning about a statement that a restored script skips.
 pub(super) fn not_repeated(statement: &str) -> Event {
     Event::Warning(format!("{statement} is not repeated: a later job of the script is restored"))
-}
-
-/// Returns a table whose removed files are deleted at once, although running queries may need them.
-fn without_grace_period(table: &SinkSpec) -> SinkSpec {
-    let mut table = table.clone();
-    if let SinkTarget::Connector { options, .. } = &mut table.target {
-        options.insert("compaction.grace-period".to_owned(), "0 s".to_owned());
-    }
-    table
 }
 
 impl ScriptRun {
@@ -96,16 +85,15 @@ impl ScriptRun {
         let emptied = Vec::from_iter(frees_space.then_some(table));
         let locking = Box::pin(self.lock_sinks(emptied, LockMode::AccessExclusive));
         let _locks = self.waiting(timeout, events, locking).await?;
-        let is_urgent = frees_space && self.is_on_full_disk(table).await;
-        let table = if is_urgent { &without_grace_period(table) } else { table };
-        let sink = self.scripts.runner.timeline().sink(table, &self.scripts.node.connectors)?;
         // A repair may accept a loss, and clients show messages only at the prompt.
         let report = if operation == Maintenance::Repair { Event::Warning } else { Event::Message };
-        let work = async move {
-            let work = sink.maintain(&operation);
-            if is_urgent { using_reserve(work).await } else { work.await }
-        };
-        let work = async { Ok(on_own_thread(work).await?) };
+        let work = Box::pin(async {
+            if frees_space {
+                self.scripts.remove_rows(table, operation, events).await
+            } else {
+                Ok(self.scripts.maintain_table(table, operation).await?)
+            }
+        });
         let rows_out = AtomicU64::new(0);
         let listing = self.listing(&rows_out);
         let work = statements.with_timeout(timeout, work);
@@ -119,16 +107,6 @@ impl ScriptRun {
                     .map_err(|error| Error::compute("list partitions", error))?;
                 show(events, rows.schema(), vec![rows]).await
             }
-        }
-    }
-
-    /// Returns whether a table is in SDFS, and a node's disk is full.
-    async fn is_on_full_disk(&self, table: &SinkSpec) -> bool {
-        let SinkTarget::Connector { options, .. } = &table.target else { return false };
-        let is_in_sdfs = options.get("path").is_some_and(|path| path.starts_with("sdfs:"));
-        match &self.scripts.node.records {
-            Some(sdfs) if is_in_sdfs => sdfs.has_full_disk().await,
-            _ => false,
         }
     }
 

@@ -12,8 +12,6 @@ use rainstorm_engine::semantics::Dialect;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::prepared::insert::ValuesInsert;
-use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
 use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, Transaction};
@@ -33,8 +31,8 @@ use super::leader::{Leader, Leaders};
 use super::login::login_of;
 use super::rows::{Columns, Execution, schema_of};
 use super::statement_kinds::{has_keyword, is_constant, may_be_unbounded, may_change_session};
-use crate::events::Stop;
 use crate::planning::JOB_NAME;
+use crate::session::clients::{POSTGRES_VARIABLE, Protocol};
 use crate::session::floors::CLIENT_VARIABLE;
 use crate::users::Identity;
 use crate::{job_names, sql_state};
@@ -49,15 +47,14 @@ const JOB_ID: &str = "job_id";
 pub const DIALECT: &str = "table.sql-dialect";
 /// The setting that has the search path.
 pub const SEARCH_PATH: &str = "search_path";
-/// The longest INSERT whose values are converted on the thread of its connection.
-const INSERT_BYTES_MAX: usize = 1 << 20;
 
 /// A session on the shared catalog. It is closed when it is dropped.
 pub struct Session {
     pub(super) leaders: Arc<Leaders>,
-    name: String,
+    pub(super) name: String,
     /// Names its reads and writes, also those of its scripts and after it has been recreated.
-    client: String,
+    pub(super) client: String,
+    pub(super) protocol: Protocol,
     /// The copy from which a new leader restores the session.
     saved: SessionState,
     /// Whether a statement may have changed the session since the copy was made.
@@ -65,7 +62,7 @@ pub struct Session {
     /// The leader that has the session, if any.
     opened_at: Option<Leader>,
     /// The last query of literals, with its answer. Pools send one to check each connection.
-    constant: Option<(String, Columns, RecordBatch)>,
+    pub(super) constant: Option<(String, Columns, RecordBatch)>,
     /// The id of its implicit transaction, and the request that keeps that open.
     pub(super) implicit: Option<(String, Execution)>,
 }
@@ -77,6 +74,7 @@ impl Session {
             leaders,
             client: name.clone(),
             name,
+            protocol: Protocol::Http,
             saved: SessionState::default(),
             is_unsaved: false,
             opened_at: None,
@@ -132,9 +130,18 @@ impl Session {
 
     /// Closes the session on the leader. The next statement recreates it from a copy.
     fn replace(&mut self, saved: SessionState) {
-        let kept = (std::mem::take(&mut self.client), self.implicit.take());
-        *self = Self::open(&self.leaders);
-        ((self.client, self.implicit), self.saved) = (kept, saved);
+        let new = Self::open(&self.leaders);
+        let mut old = std::mem::replace(self, new);
+        self.client = std::mem::take(&mut old.client);
+        self.protocol = old.protocol;
+        self.implicit = old.implicit.take();
+        self.saved = saved;
+    }
+
+    /// Discards its settings and its temporary objects. It keeps its id.
+    pub fn discard(&mut self) {
+        self.implicit = None;
+        self.replace(SessionState::default());
     }
 
     /// Returns whether its statements are in PostgreSQL's dialect.
@@ -257,57 +264,6 @@ impl Session {
         Ok(execution)
     }
 
-    /// Answers a lookup without a call, if this process leads and has planned one like it.
-    async fn repeat_lookup(
-        &self,
-        statement: &StatementText,
-        values: &[Value],
-    ) -> Option<Result<Execution>> {
-        self.implicit.is_none().then_some(())?;
-        let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
-        let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
-        match scripts.repeat_lookup(&self.name, &self.client, user, lookup).await {
-            Ok(found) => found.map(|found| {
-                let (schema, zone) = (found.rows.schema(), found.zone);
-                let columns = Columns { schema, zone, is_bounded: true };
-                Ok(Execution::of_rows(columns, found.rows).after_warnings(found.warnings))
-            }),
-            Err(Stop::Failed(failed)) => {
-                Some(Err(StatementError::of_statement(failed, &BoundText::default())))
-            }
-            Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
-        }
-    }
-
-    /// Runs an INSERT of literals and parameters without a call, if this process leads and has planned
-    /// one like it.
-    async fn repeat_insert(
-        &self,
-        statement: &StatementText,
-        values: &[Value],
-    ) -> Option<Result<Execution>> {
-        let is_short = statement.text().len() <= INSERT_BYTES_MAX;
-        let insert = is_short.then(|| ValuesInsert::of(statement, values))??;
-        let scripts = self.local_leader().and(self.leaders.local())?;
-        let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
-        let floor = scripts.floors.named(&self.client);
-        match scripts.repeat_insert(&self.name, user, self.implicit_id(), &floor, &insert).await {
-            Ok(inserted) => inserted.map(Execution::of_insert).map(Ok),
-            Err(Stop::Failed(failed)) => Some(Err(failed.into())),
-            Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
-        }
-    }
-
-    /// Repeats the answer of a query of literals, if this process leads and would still run it.
-    async fn repeat_constant(&self, statement: &StatementText) -> Option<Execution> {
-        let (_, columns, rows) = self.constant.as_ref().filter(|it| it.0 == statement.text())?;
-        let scripts = self.local_leader().and(self.leaders.local())?;
-        if let Some(user) = &self.leaders.user {
-            scripts.planner.users.role_of(&user.id).await.ok()??;
-        }
-        Some(Execution::of_rows(columns.clone(), rows.clone()))
-    }
-
     /// Submits a statement as a script of its own, which has the session's settings and temporary
     /// objects. Later leaders resume it with the definitions that it has now.
     async fn submit(&self, leader: Leader, text: BoundText) -> Result<Execution> {
@@ -382,9 +338,11 @@ impl Session {
     }
 
     /// Every request must come from here, because one without its user has the rights of an admin.
-    fn request(&self, text: &str) -> ExecuteRequest {
+    pub(super) fn request(&self, text: &str) -> ExecuteRequest {
         let user = self.leaders.user.iter().flat_map(Identity::variables);
         let user = user.chain([(CLIENT_VARIABLE.to_owned(), self.client.clone())]);
+        let is_postgres = self.protocol == Protocol::Postgres;
+        let user = user.chain(is_postgres.then(|| (POSTGRES_VARIABLE.to_owned(), String::new())));
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
         ExecuteRequest {
             text: text.to_owned(),
@@ -444,7 +402,7 @@ impl Session {
     }
 
     /// Returns the leader without a call, if it is this process and has the session as it was saved.
-    fn local_leader(&self) -> Option<Leader> {
+    pub(super) fn local_leader(&self) -> Option<Leader> {
         self.leaders.local()?.planner.sessions.get(&self.name)?;
         self.opened_at.clone().filter(|leader| !self.is_unsaved && leader.is_current())
     }

@@ -22,6 +22,12 @@ use crate::table_root::TableRoot;
 pub(crate) struct Edit(Commit);
 
 impl Edit {
+    /// Makes the files count as having the timeline's changes up to a timestamp.
+    pub(crate) fn flushed_until(mut self, timestamp: Option<u64>) -> Self {
+        self.0.log.flushed_until = timestamp;
+        self
+    }
+
     fn new(change: Change, removes: Vec<String>, adds: Vec<TableFile>) -> Self {
         let mut commit = Commit { removes, ..Commit::new(None, change, adds, 0) };
         commit.log.is_maintained = true;

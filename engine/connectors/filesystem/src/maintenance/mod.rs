@@ -46,6 +46,8 @@ pub(super) struct Maintainer {
     settings: Settings,
     columns: PartitionColumns,
     context: ConnectorContext,
+    /// Set if its removal also discards the timeline's changes up to this timestamp.
+    discarded_until: Option<u64>,
     /// What the last round has left for the next, unless it failed or was cancelled.
     rounds: Mutex<Option<Rounds>>,
 }
@@ -73,6 +75,7 @@ impl Maintainer {
             columns: PartitionColumns::new(&spec.table, &spec.schema, partition_by),
             context: context.clone(),
             rounds: Mutex::default(),
+            discarded_until: None,
         })
     }
 
@@ -131,14 +134,15 @@ impl Maintainer {
         names: Vec<String>,
         reason: Reason,
     ) -> Result<bool> {
-        if names.is_empty() {
+        if names.is_empty() && self.discarded_until.is_none() {
             return Ok(true);
         }
         let folders = names.iter().filter_map(|name| Some(name.rsplit_once('/')?.0.to_owned()));
         let folders = folders.collect();
         // Recorded first, so that no crash leaves a removal that a restore does not know of.
         let loss = losses::record(snapshot, &names, reason).await?;
-        if !snapshot.publish(Edit::remove(names, reason), self.now_ms()).await? {
+        let edit = Edit::remove(names, reason).flushed_until(self.discarded_until);
+        if !snapshot.publish(edit, self.now_ms()).await? {
             snapshot.root().delete(loss.into_iter().collect()).await?;
             return Ok(false);
         }

@@ -53,6 +53,14 @@ impl Maintainer {
         Ok(Outcome::Done(done))
     }
 
+    /// Runs a TRUNCATE whose commit also discards the timeline's changes up to a timestamp.
+    pub(crate) async fn truncate_until(mut self, timestamp: u64) -> Result<Outcome> {
+        self.discarded_until = Some(timestamp);
+        let mut snapshot = Snapshot::read(&self.directory().await?, self.options.format).await?;
+        snapshot.begin(self.now_ms()).await?;
+        self.execute(&Maintenance::Truncate).await
+    }
+
     /// Resolves the table's path and checks that it is a directory.
     async fn directory(&self) -> Result<TableRoot> {
         let root = self.root()?;

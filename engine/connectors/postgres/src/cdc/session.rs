@@ -47,6 +47,8 @@ pub(super) struct Feedback {
     pub(super) committed: watch::Sender<Lsn>,
     pub(super) retained_bytes: watch::Sender<Option<u64>>,
     pub(super) obstacle: Obstacle,
+    /// For a shared source, the server's time up to which the last end has all commits.
+    pub(super) complete_until: watch::Sender<Option<TimestampMs>>,
 }
 
 /// The connections of one attempt to read.

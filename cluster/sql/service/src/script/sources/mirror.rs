@@ -357,6 +357,8 @@ impl Mirror {
                 }
                 LogEvent::End { position, states } => {
                     (self.position, self.is_connected) = (position, true);
+                    let now_ms = || Some(self.scripts.node.clock.now_ms());
+                    *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
                     bytes += self.open.bytes;
                     for (key, event) in std::mem::take(&mut self.open).events {
                         self.events.entry(key).or_default().push(event);

@@ -8,10 +8,12 @@
 //! - `tables`: adds, serves and removes the generations of its tables
 //! - `generation`: one copy of a table, and how it is reconciled with the log
 //! - `changes`: turns what the log says about a table into changes of whole rows
+//! - `health`: the state and the lag of each source, for the metrics
 //! - `status`: what the leader knows of each source
 
 mod changes;
 mod generation;
+pub(crate) mod health;
 mod mirror;
 pub(super) mod status;
 mod steps;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
+use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::{SharedSource, TableDefinition};
 use tokio::sync::watch;
@@ -25,6 +26,8 @@ pub(super) struct Source {
     pub(super) status: watch::Sender<Status>,
     /// Cancelled once nothing is left of a dropped source.
     pub(super) removed: CancellationToken,
+    /// The time up to which it has read all commits of its database, if that is known.
+    pub(super) complete_until: Mutex<Option<TimestampMs>>,
 }
 
 /// The number of a table, and that of one of its generations.
@@ -104,6 +107,7 @@ impl Source {
             id: id.to_owned(),
             status: watch::Sender::default(),
             removed: CancellationToken::new(),
+            complete_until: Mutex::default(),
         }
     }
 }
@@ -199,7 +203,9 @@ impl Scripts {
 }
 
 /// Returns the state of a table, its error, and the numbers of its copy.
-fn described(fault: Option<SourceFault>) -> (&'static str, Option<String>, [Option<u64>; 2]) {
+pub(super) fn described(
+    fault: Option<SourceFault>,
+) -> (&'static str, Option<String>, [Option<u64>; 2]) {
     let state = match &fault {
         None => return ("running", None, [None; 2]),
         Some(SourceFault::Copying(rows, all)) => return ("copying", None, [Some(*rows), *all]),

@@ -73,7 +73,7 @@ impl Scripts {
         let outcome = match control {
             ImplicitControl::Begin => {
                 let timeline = self.timeline().await?;
-                self.transactions.begin_implicit(id.clone(), timeline);
+                self.transactions.begin_implicit(id.clone(), timeline, self.clients.of(request));
                 if send(events, Event::Message("BEGIN".to_owned())).await.is_ok() {
                     events.closed().await;
                 }

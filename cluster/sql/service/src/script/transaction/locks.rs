@@ -16,6 +16,7 @@ use rainstorm_planner::transaction::LockMode;
 use tokio::sync::Notify;
 
 use crate::events::{Stop, with_state};
+use crate::session::clients::Client;
 use crate::sql_state;
 
 /// The memory of one lock.
@@ -53,7 +54,7 @@ impl Lock {
     }
 }
 
-type OwnerId = u64;
+pub(in crate::script) type OwnerId = u64;
 
 /// All locks of a leader.
 #[derive(Debug, Default)]
@@ -70,6 +71,8 @@ struct Graph {
     rows: HashMap<TableId, HashMap<u64, OwnerId>>,
     tables: HashMap<TableId, Vec<(OwnerId, LockMode)>>,
     waits: HashMap<OwnerId, Wait>,
+    /// The name of the table of each wait.
+    awaited_tables: HashMap<OwnerId, String>,
     last_ticket: u64,
 }
 
@@ -78,6 +81,33 @@ struct Wait {
     wanted: Lock,
     /// Its place in the order of arrival.
     ticket: u64,
+}
+
+/// A wait, as users are shown it.
+#[derive(Debug)]
+pub(in crate::script) struct LockWait {
+    /// The mode of a table lock, or `ROW`.
+    pub(in crate::script) mode: &'static str,
+    pub(in crate::script) table: String,
+    /// The owners that have conflicting locks, and then those that are before it in the queue.
+    pub(in crate::script) holders: Vec<OwnerId>,
+}
+
+impl Locks {
+    /// Returns the wait of each owner that has one.
+    pub(super) fn waits(&self) -> HashMap<OwnerId, LockWait> {
+        let graph = lock(&self.graph);
+        let described = |(&owner, &Wait { wanted, .. }): (&OwnerId, &Wait)| {
+            let mode = match wanted {
+                Lock::Row(..) => "ROW",
+                Lock::Table(_, mode) => mode.name(),
+            };
+            let table = graph.awaited_tables.get(&owner).cloned().unwrap_or_default();
+            let holders = [graph.holders(owner, wanted), graph.queued_before(owner, wanted)];
+            (owner, LockWait { mode, table, holders: holders.concat() })
+        };
+        graph.waits.iter().map(described).collect()
+    }
 }
 
 impl Graph {
@@ -172,7 +202,9 @@ impl Graph {
 #[derive(Debug)]
 pub(in crate::script) struct Owner {
     all: Arc<Locks>,
-    id: OwnerId,
+    pub(super) id: OwnerId,
+    /// The client for which it locks.
+    pub(super) client: Option<Arc<Client>>,
     /// Its locks, oldest first.
     held: Mutex<Vec<Lock>>,
 }
@@ -186,17 +218,21 @@ struct Waiting<'a>(&'a Owner);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        let wait = lock(&self.0.all.graph).waits.remove(&self.0.id);
-        if let Some(Wait { wanted: Lock::Table(..), .. }) = wait {
+        let mut graph = lock(&self.0.all.graph);
+        graph.awaited_tables.remove(&self.0.id);
+        if let Some(Wait { wanted: Lock::Table(..), .. }) = graph.waits.remove(&self.0.id) {
             self.0.all.changed.notify_waiters();
         }
     }
 }
 
 impl Owner {
-    pub(in crate::script) fn new(all: &Arc<Locks>) -> Self {
+    pub(in crate::script) fn new(all: &Arc<Locks>, client: Option<Arc<Client>>) -> Self {
         let id = all.last_owner.fetch_add(1, Ordering::Relaxed);
-        Self { all: Arc::clone(all), id, held: Mutex::default() }
+        if let Some(client) = &client {
+            lock(&client.activity).lock_owners.push(id);
+        }
+        Self { all: Arc::clone(all), id, client, held: Mutex::default() }
     }
 
     /// Returns whether anyone has locked a row of a table.
@@ -254,7 +290,7 @@ impl Owner {
         }
         tokio::select! {
             biased;
-            locked = self.wait_for(wanted) => locked.map_err(|Deadlock| {
+            locked = self.wait_for(wanted, table) => locked.map_err(|Deadlock| {
                 let object = wanted.object(table);
                 let message = format!(
                     "deadlock detected: {object} is locked by a transaction that waits for this one"
@@ -267,8 +303,9 @@ impl Owner {
         }
     }
 
-    async fn wait_for(&self, wanted: Lock) -> Result<(), Deadlock> {
+    async fn wait_for(&self, wanted: Lock, table: &str) -> Result<(), Deadlock> {
         let _waiting = Waiting(self);
+        lock(&self.all.graph).awaited_tables.insert(self.id, table.to_owned());
         self.enqueue(wanted)?;
         loop {
             let changed = self.all.changed.notified();
@@ -326,6 +363,9 @@ impl Owner {
 impl Drop for Owner {
     fn drop(&mut self) {
         self.release(0);
+        if let Some(client) = &self.client {
+            lock(&client.activity).lock_owners.retain(|owner| *owner != self.id);
+        }
     }
 }
 
@@ -345,7 +385,7 @@ mod tests {
 
     fn owners<const N: usize>() -> [Owner; N] {
         let all = Arc::default();
-        std::array::from_fn(|_| Owner::new(&all))
+        std::array::from_fn(|_| Owner::new(&all, None))
     }
 
     #[tokio::test]
@@ -355,9 +395,10 @@ mod tests {
             assert_eq!(owner.claim(TABLE, &[key], true), None);
         }
         assert_eq!(first.claim(TABLE, &[9, 2], true), Some(row(2)));
-        let (mut one, mut two) = (first.wait_for(row(2)).boxed(), second.wait_for(row(3)).boxed());
+        let (mut one, mut two) =
+            (first.wait_for(row(2), "t").boxed(), second.wait_for(row(3), "t").boxed());
         assert!(poll!(&mut one).is_pending() && poll!(&mut two).is_pending());
-        assert_eq!(third.wait_for(row(1)).await, Err(Deadlock));
+        assert_eq!(third.wait_for(row(1), "t").await, Err(Deadlock));
         drop(third);
         assert_eq!(two.await, Ok(()));
         second.release(1);
@@ -373,10 +414,14 @@ mod tests {
     async fn new_writers_queue_behind_a_waiting_truncate() {
         let [writer, truncater, late] = owners();
         assert!(writer.try_acquire(WRITING));
-        let mut truncating = truncater.wait_for(TRUNCATING).boxed();
+        let mut truncating = truncater.wait_for(TRUNCATING, "t").boxed();
         assert!(poll!(&mut truncating).is_pending());
-        let mut writing = late.wait_for(WRITING).boxed();
+        let mut writing = late.wait_for(WRITING, "t").boxed();
         assert!(poll!(&mut writing).is_pending() && writer.try_acquire(WRITING));
+        let waits = writer.all.waits();
+        let shown = |owner: &Owner| (waits[&owner.id].mode, waits[&owner.id].holders.clone());
+        assert_eq!(shown(&truncater), ("ACCESS EXCLUSIVE", vec![writer.id]));
+        assert_eq!(shown(&late), ("ROW EXCLUSIVE", vec![truncater.id]));
         drop(truncating);
         assert_eq!(writing.await, Ok(()));
     }
@@ -385,9 +430,9 @@ mod tests {
     async fn an_owner_passes_in_a_queue_instead_of_deadlocking() {
         let [writer, truncater, late] = owners();
         assert!(writer.try_acquire(WRITING) && late.try_acquire(row(1)));
-        let mut truncating = truncater.wait_for(TRUNCATING).boxed();
+        let mut truncating = truncater.wait_for(TRUNCATING, "t").boxed();
         let (mut writing, mut updating) =
-            (late.wait_for(WRITING).boxed(), writer.wait_for(row(1)).boxed());
+            (late.wait_for(WRITING, "t").boxed(), writer.wait_for(row(1), "t").boxed());
         for waiting in [&mut truncating, &mut writing, &mut updating] {
             assert!(poll!(waiting).is_pending());
         }

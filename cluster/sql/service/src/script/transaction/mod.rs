@@ -17,7 +17,7 @@ pub(in crate::script) mod statement;
 mod steps;
 mod table_locks;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
@@ -27,10 +27,11 @@ use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
-use self::locks::{Locks, Owner};
+use self::locks::{LockWait, Locks, Owner, OwnerId};
 use self::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Stop, with_state};
+use crate::session::clients::Client;
 use crate::sql_state;
 
 /// The open transactions of a leader.
@@ -120,21 +121,46 @@ impl Transactions {
         current
     }
 
-    fn begin_implicit(&self, id: String, timeline: Arc<Timeline>) {
-        let mut transaction = Transaction::new(id.clone(), timeline, self.owner(None));
+    fn begin_implicit(&self, id: String, timeline: Arc<Timeline>, client: Option<Arc<Client>>) {
+        let mut transaction = Transaction::new(id.clone(), timeline, self.owner(None, client));
         transaction.is_implicit = true;
         lock(&self.open).insert(id, Arc::new(transaction));
     }
 
     /// Returns the owner of a statement's locks: that of its transaction, or else a new one.
-    pub(in crate::script) fn owner(&self, transaction: Option<&Arc<Transaction>>) -> Arc<Owner> {
-        let own = || Arc::new(Owner::new(&self.locks));
+    pub(in crate::script) fn owner(
+        &self,
+        transaction: Option<&Arc<Transaction>>,
+        client: Option<Arc<Client>>,
+    ) -> Arc<Owner> {
+        let own = || Arc::new(Owner::new(&self.locks, client));
         transaction.map_or_else(own, |transaction| Arc::clone(&transaction.locks))
     }
 
     /// Rolls a transaction back as soon as its running scripts have ended. Returns whether it was open.
     pub(crate) fn close(&self, id: &str) -> bool {
         lock(&self.open).remove(id).is_some()
+    }
+
+    /// Rolls back the transactions of a client, and releases their locks.
+    pub(in crate::script) async fn roll_back_all(&self, client: &Arc<Client>) {
+        let is_own = |_: &String, transaction: &mut Arc<Transaction>| {
+            transaction.locks.client.as_ref().is_some_and(|owner| Arc::ptr_eq(owner, client))
+        };
+        let own: Vec<_> = lock(&self.open).extract_if(is_own).collect();
+        for (_, transaction) in own {
+            let _turn = transaction.turn.lock().await;
+            transaction.end();
+        }
+    }
+
+    /// Returns the owners of the locks of the open transactions.
+    pub(in crate::script) fn open_owners(&self) -> HashSet<OwnerId> {
+        lock(&self.open).values().map(|transaction| transaction.locks.id).collect()
+    }
+
+    pub(in crate::script) fn lock_waits(&self) -> HashMap<OwnerId, LockWait> {
+        self.locks.waits()
     }
 }
 

@@ -50,7 +50,8 @@ impl Drop for Attempt<'_> {
 impl ScriptRun {
     /// Returns a transaction that only one statement knows. Dropping it rolls it back.
     pub(in crate::script) fn begin_own(&self, timeline: Arc<Timeline>) -> Arc<Transaction> {
-        Arc::new(Transaction::new(String::new(), timeline, self.scripts.transactions.owner(None)))
+        let locks = self.scripts.transactions.owner(None, self.client.clone());
+        Arc::new(Transaction::new(String::new(), timeline, locks))
     }
 
     /// Commits a transaction from [`begin_own`](Self::begin_own).

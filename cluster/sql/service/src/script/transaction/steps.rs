@@ -80,7 +80,8 @@ impl ScriptRun {
             transactions.close(&implicit.id);
             implicit.made_explicit(open.id)
         } else {
-            Transaction::new(open.id, scripts.timeline().await?, transactions.owner(None))
+            let locks = transactions.owner(None, self.client.clone());
+            Transaction::new(open.id, scripts.timeline().await?, locks)
         };
         transaction.set_isolation(open.isolation);
         *lock(&self.transaction) = transactions.begin(transaction, Arc::clone(&scripts.node.clock));
@@ -154,6 +155,8 @@ pub(super) async fn commit(scripts: &Scripts, ending: Ending) -> Result<bool, St
     // No other statement has changed the locked rows, so commits need not exclude each other.
     let tables: Vec<_> =
         changes.values().map(|it| (Arc::clone(&it.table), Access::Insert)).collect();
+    let updated = changes.values().filter(|own| own.is_update);
+    let updated: Vec<_> = updated.map(|own| Arc::clone(&own.table)).collect();
     let (locks, mut writes) = (timeline.lock(&tables).await?, Vec::new());
     for (url, own) in changes.clone() {
         check_foreign_commits(&transaction, &own, &written)?;
@@ -170,11 +173,13 @@ pub(super) async fn commit(scripts: &Scripts, ending: Ending) -> Result<bool, St
             }
             Ok(writer.finish().await?)
         };
-        writes.push((url, Write { parts: offload(store).await?, is_update, notes: Vec::new() }));
+        let parts = scripts.with_remedy(&updated, offload(store).await).await?;
+        writes.push((url, Write { parts, is_update, notes: Vec::new() }));
     }
     let written = written.into_iter().map(|(rows, _)| rows).collect();
     let guard = Arc::new((timeline.recent_writes().committing(written), ending, locks));
-    timeline.write_all(writes, Arc::clone(&guard)).await.map_err(commit_failed)?;
+    let committed = timeline.write_all(writes, Arc::clone(&guard)).await.map_err(commit_failed);
+    scripts.with_remedy(&updated, committed).await?;
     for (url, _) in changes.iter().filter(|(_, own)| own.has_versions) {
         flush_versions(timeline, url).await;
     }

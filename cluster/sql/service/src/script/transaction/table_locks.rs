@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 use rainstorm_engine::graph::SinkSpec;
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::transaction::{LockMode, LockTables};
+use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Definition;
 
 use super::Current;
@@ -61,7 +62,8 @@ impl ScriptRun {
         sinks: Vec<&SinkSpec>,
         mode: LockMode,
     ) -> Result<Arc<Owner>, Stop> {
-        let owner = self.scripts.transactions.owner(self.transaction().as_ref());
+        let owner =
+            self.scripts.transactions.owner(self.transaction().as_ref(), self.client.clone());
         let (clock, timeout) = (&self.scripts.node.clock, self.limits.lock_timeout);
         for table in sinks.into_iter().filter_map(Definition::of_sink) {
             let wanted = Lock::Table(TableId::of(table.url()), mode);
@@ -76,11 +78,12 @@ impl Scripts {
     /// Afterwards the script must be planned again.
     pub(in crate::script) fn removal_wait(
         &self,
+        request: &ExecuteRequest,
         planned: &Planned,
         current: &Current,
     ) -> Option<impl Future<Output = Result<(), Stop>> + use<>> {
         let tables = Some(dropped_tables(planned)).filter(|tables| !tables.is_empty())?;
-        let owner = self.transactions.owner(current.get().as_ref());
+        let owner = self.transactions.owner(current.get().as_ref(), self.clients.of(request));
         let locked =
             |(name, url): (String, String)| Some((name, owner.obstacle(TableId::of(&url))?));
         let (name, wanted) = tables.into_iter().find_map(locked)?;

@@ -208,6 +208,20 @@ impl Scripts {
         Ok(statuses)
     }
 
+    /// Describes the sinks.
+    pub(crate) async fn sink_statuses(&self) -> Result<Vec<ViewStatus>> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let sinks: Vec<_> =
+            catalog.materialized_views().filter(|(view, _)| view.is_sink()).collect();
+        let mut statuses = Vec::new();
+        for (sink, record) in sinks {
+            let mut status = self.status_of(&sink.name, &record).await;
+            self.add_faults_of_inputs(&mut status, catalog).await;
+            statuses.push(status);
+        }
+        Ok(statuses)
+    }
+
     pub(super) fn fault_of(&self, record: &Materialization) -> Option<Fault> {
         if record.is_suspended {
             return Some(Fault::Suspended);

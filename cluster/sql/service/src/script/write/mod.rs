@@ -47,6 +47,7 @@ pub(in crate::script) use self::errors::commit_failed;
 use self::queries::job_rows;
 use self::writer::{Outcome, Prepared, Writer, confirmation};
 pub(in crate::script) use self::writer::{flush_versions, offload};
+use super::full_disk::deleted_from;
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
@@ -68,6 +69,7 @@ impl ScriptRun {
         if self.has_passed(number).await? {
             return send(events, not_repeated(plan.kind.verb())).await;
         }
+        let deleted = deleted_from(&plan);
         let apply = async {
             let _permit = self.scripts.statements.queries.admit(self.user.as_ref())?;
             if plan.has_parts() {
@@ -80,6 +82,7 @@ impl ScriptRun {
             writer.commit(prepared).await?.inspect(|_| self.note_write());
             Ok::<_, Stop>((writer, outcome))
         };
+        let apply = async { self.scripts.with_remedy(&deleted, apply.await).await };
         let (writer, Outcome { count, replaced, returned }) = match self.transaction() {
             Some(transaction) => {
                 let _turn = transaction.turn.lock().await;
@@ -120,8 +123,9 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
         let (scripts, timeline) = (&self.scripts, self.scripts.timeline().await?);
+        let (plan, client) = (Arc::new(plan), self.client.clone());
         let mut planned =
-            Writer::new(scripts, Arc::new(plan), timeline, self.transaction(), self.limits);
+            Writer::new(scripts, plan, timeline, self.transaction(), client, self.limits);
         planned.lock_table().await?;
         self.pin_transaction().boxed().await?;
         loop {

@@ -45,7 +45,8 @@ impl ScriptRun {
         let open = self.transaction();
         let transaction = open.clone().unwrap_or_else(|| self.begin_own(Arc::clone(&timeline)));
         let (plan, joined) = (Arc::new(plan), Some(Arc::clone(&transaction)));
-        let planned = Writer::new(&self.scripts, plan, timeline, joined, self.limits);
+        let planned =
+            Writer::new(&self.scripts, plan, timeline, joined, self.client.clone(), self.limits);
         let prepare = async {
             for write in planned.plan.writes() {
                 planned.of_part(write).lock_table().await?;

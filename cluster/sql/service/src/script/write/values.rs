@@ -30,6 +30,7 @@ use crate::planning::Planned;
 use crate::planning::session_of;
 use crate::script::Scripts;
 use crate::script::basis::Basis;
+use crate::session::clients::Client;
 use crate::session::floors::Floor;
 use crate::session::state::SessionState;
 
@@ -121,8 +122,9 @@ impl Scripts {
         let (user, floor) =
             (request.variables.get(USER).map(String::as_str), self.floors.of(request));
         let implicit = request.variables.get(IMPLICIT_VARIABLE).map(String::as_str);
+        let client = self.clients.of(request);
         let inserting =
-            self.repeat_insert(&request.session, user, implicit, &floor, &insert).boxed();
+            self.repeat_insert(&request.session, client, user, implicit, &floor, &insert).boxed();
         let inserted = tokio::select! {
             biased;
             () = events.closed() => return Err(Stop::Disconnected),
@@ -138,6 +140,7 @@ impl Scripts {
     pub(crate) async fn repeat_insert(
         &self,
         session: &str,
+        client: Option<Arc<Client>>,
         user: Option<&str>,
         implicit: Option<&str>,
         floor: &Floor,
@@ -165,7 +168,7 @@ impl Scripts {
             }
         }
         let write = Arc::clone(&plan.write);
-        let writer = Writer::new(self, write, timeline, transaction.clone(), plan.limits);
+        let writer = Writer::new(self, write, timeline, transaction.clone(), client, plan.limits);
         let prepare = async {
             writer.lock_table().await?;
             let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();

@@ -28,6 +28,7 @@ use crate::own_thread::on_own_thread;
 use crate::script::Scripts;
 use crate::script::transaction::locks::Owner;
 use crate::script::transaction::state::{Transaction, check_size};
+use crate::session::clients::Client;
 
 /// An INSERT of more rows locks its table instead of their keys.
 const LOCKED_KEYS_MAX: usize = 4096;
@@ -103,9 +104,10 @@ impl Writer {
         plan: Arc<WritePlan>,
         timeline: Arc<Timeline>,
         transaction: Option<Arc<Transaction>>,
+        client: Option<Arc<Client>>,
         limits: TransactionLimits,
     ) -> Self {
-        let locks = scripts.transactions.owner(transaction.as_ref());
+        let locks = scripts.transactions.owner(transaction.as_ref(), client);
         let queries =
             Arc::new(Queries::new(scripts.node.connectors.clone(), plan.memory_budget_bytes));
         let sequences = Arc::clone(&scripts.sequences);

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::maintenance::BackgroundMaintenance as _;
-use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::connector::maintenance::{BackgroundMaintenance as _, Outcome};
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
 pub use self::files::Files;
 pub(crate) use self::files::StoredFile;
@@ -114,6 +114,17 @@ impl StoredTable {
     /// `Storage`, also if a file is gone.
     pub async fn difference(&self, before: &Snapshot, after: &Snapshot) -> Result<Difference> {
         Box::pin(difference::difference(before, after, &self.context)).await
+    }
+
+    /// Removes all files, in one commit that sets [`Files::at`] to `until`. The changes up to that
+    /// timestamp are thus removed without ever being written.
+    ///
+    /// # Errors
+    /// `Storage`; the commit may have been made.
+    #[doc(hidden)]
+    pub async fn truncate(&self, until: Timestamp) -> Result<Outcome> {
+        let maintainer = Maintainer::new(&self.relation.sink_spec(), &self.context)?;
+        Box::pin(maintainer.truncate_until(until.0)).await
     }
 
     /// Runs one round of retention and compaction.

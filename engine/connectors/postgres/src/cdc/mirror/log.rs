@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use rainstorm_core::connector::upstream::{
     HasHistory, Log, LogEvent, Revision, Subscription, TransactionId,
 };
+use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -150,6 +151,10 @@ impl Log for SourceLog {
     fn obstacle(&self) -> Option<String> {
         self.feedback.obstacle.describe(&self.source.server)
     }
+
+    fn complete_until(&self) -> Option<TimestampMs> {
+        *self.feedback.complete_until.borrow()
+    }
 }
 
 /// The task that reads the log.
@@ -226,6 +231,7 @@ impl Session {
     ) -> Result<()> {
         let (server, obstacle) = (&self.source.server, &self.feedback.obstacle);
         let (mut last_end, mut last_beat) = (None, None);
+        let mut awaited = VecDeque::new();
         let (mut has_new_digests, mut is_past_end, mut has_warned) = (true, false, false);
         polled.mark_changed();
         while followed.revision.is_none() {
@@ -261,10 +267,15 @@ impl Session {
                 tracing::warn!(slot = self.position.slot, "{MERGED_HISTORY}");
             }
             has_warned = has_doubt && (has_warned || is_in_history);
+            awaited.extend(beat.filter(|_| is_beat));
+            while let Some((_, time)) = awaited.pop_front_if(|(end, _)| *end <= cursor.end) {
+                cursor.time = cursor.time.max(Some(time));
+            }
             let has_news = is_beat || last_end != Some(cursor.end);
             if has_news && !has_doubt && followed.revision.is_none() {
                 let (lsn, witness) = (cursor.end.0, cursor.witness);
                 let position = SourcePosition { lsn, witness, ..self.position.clone() };
+                self.feedback.complete_until.send_replace(cursor.time);
                 self.send(followed.end(position.encode())?).await?;
                 (last_end, is_past_end, cursor.unsent) = (Some(cursor.end), false, 0);
             }

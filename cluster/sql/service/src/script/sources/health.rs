@@ -1,0 +1,57 @@
+//! The state and the lag of each shared source, for the metrics.
+
+use rainstorm_base::sync::lock;
+use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::Result;
+use rainstorm_planner::catalog::{Catalog, TableDefinition};
+
+use super::status::{SourceFault, described};
+use crate::script::Scripts;
+
+/// The state of a shared source.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct SourceHealth {
+    /// The source's name.
+    pub name: String,
+    /// The worst state of the source and its tables.
+    pub state: &'static str,
+    /// The time up to which it has read all commits of its database, if that is known.
+    pub complete_until_ms: Option<TimestampMs>,
+}
+
+impl SourceHealth {
+    /// The values of [`state`](Self::state), from the best to the worst.
+    pub const STATES: [&str; 5] = ["running", "copying", "waiting", "stopped", "failed"];
+}
+
+impl Scripts {
+    /// Describes all shared sources.
+    pub(crate) async fn source_health(&self) -> Result<Vec<SourceHealth>> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        Ok(catalog.tables().filter_map(|table| self.health_of(table, catalog)).collect())
+    }
+
+    /// Returns `None` unless a table has the definition of a source.
+    fn health_of(&self, own: &TableDefinition, catalog: &Catalog) -> Option<SourceHealth> {
+        let id = own.shared_source()?.id;
+        let source = lock(&self.sources.0).get(&id).cloned();
+        let status = source.as_ref().map(|source| source.status.borrow().clone());
+        let status = status.unwrap_or_default();
+        let mut states = vec![described(status.fault.clone()).0];
+        for table in catalog.tables_of_source(&id) {
+            let Some((served, mirror)) = table.generation().zip(table.mirror()) else { continue };
+            let copying = (served.number != mirror.newest).then_some(SourceFault::Copying(0, None));
+            states.push(described(status.fault_of((served.table, mirror.newest)).or(copying)).0);
+        }
+        let state = SourceHealth::STATES.into_iter().rfind(|state| states.contains(state))?;
+        // Until this leader has read the log, the source is as old as its stored position.
+        let stored_ms = || {
+            let checkpoint = self.runner.timeline().if_open()?.checkpoint(own.managed()?.url())?;
+            Some(checkpoint.at.ms())
+        };
+        let read_ms = source.and_then(|source| *lock(&source.complete_until));
+        let name = catalog.name_of_source(own).to_owned();
+        Some(SourceHealth { name, state, complete_until_ms: read_ms.or_else(stored_ms) })
+    }
+}
