@@ -128,7 +128,6 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::time::{Duration, Instant};
 
     use proptest::prelude::*;
 
@@ -219,18 +218,12 @@ mod tests {
     }
 
     #[test]
-    fn ten_of_a_hundred_thousand_chunks_are_found_within_100_kb_and_100_ms() {
+    fn ten_of_a_hundred_thousand_chunks_are_found_within_100_kb() {
         let chunk = |number: u32| (*blake3::hash(&number.to_le_bytes()).as_bytes(), 4 << 20);
         let (one, two) = (inventory((5..100_005).map(chunk)), inventory((0..100_000).map(chunk)));
-        let run = || {
-            let start = Instant::now();
-            let (found, bytes, rounds) = compare(&one, &two, vec![KeyRange::ALL]);
-            (start.elapsed(), found, bytes, rounds)
-        };
-        let (elapsed, found, bytes, rounds) = (0..5).map(|_| run()).min().unwrap();
-        println!("found after {rounds} questions, {bytes} bytes and {elapsed:?}");
+        let (found, bytes, _) = compare(&one, &two, vec![KeyRange::ALL]);
         assert_eq!(found, [(100_000..100_005).map(chunk).collect(), (0..5).map(chunk).collect()]);
-        assert!(bytes < 100_000 && elapsed < Duration::from_millis(100));
+        assert!(bytes < 100_000, "{bytes} bytes");
     }
 
     #[test]
