@@ -14,7 +14,10 @@ from decimal import Context, Decimal
 from expressions import Expression
 
 # The oids of types.
+TEXT = 25
 FLOAT8 = 701
+FLOATS = 1022
+VARCHAR = 1043
 TIME = 1083
 TIMESTAMP = 1114
 INTERVAL = 1186
@@ -28,6 +31,9 @@ EQUAL_INTERVALS = ({"1 day", "24:00:00"}, {"1 mon", "30 days"}, {"-1 mons", "-30
 # PostgreSQL's messages for arguments that Rainstorm accepts.
 ACCEPTED_ERRORS = (
     "timestamps cannot be binned into intervals containing months or years",
+    "stride must be greater than zero",
+    "operator does not exist: smallint[]",
+    "operator does not exist: integer[]",
     "cannot delete from object using integer index",
     "cannot delete from scalar",
     "cannot delete path in scalar",
@@ -92,14 +98,24 @@ def places_of_numeric(difference: Difference) -> bool:
     if values is None or not is_rounded:
         return False
     ours, theirs = map(numbers, values)
+    if difference.has_form(r" \^ |^power\(") and len(ours) == 1:
+        # PostgreSQL 15 rounds a power with an integer exponent to 16 places.
+        one, other = ours[0], theirs[0]
+        if one is not None and other is not None and abs(one - other) <= Decimal("1e-16"):
+            return True
     return len(ours) == len(theirs) and all(map(is_close, ours, theirs))
 
 
 def last_digit_of_float(difference: Difference) -> bool:
-    values = difference.values(FLOAT8)
-    if values is None or not difference.has_form(r"^(cbrt|degrees|exp|ln|log10|power|sin)\("):
+    values = difference.values(FLOAT8, FLOATS)
+    forms = r"^(cbrt|date_part|degrees|exp|ln|log10|power|sin)\(|AS FLOAT\[\]"
+    if values is None or not difference.has_form(forms):
         return False
-    return math.isclose(float(values[0]), float(values[1]), rel_tol=1e-15)
+    ours, theirs = map(numbers, values)
+    return len(ours) == len(theirs) and all(
+        one is other if one is None or other is None else math.isclose(one, other, rel_tol=1e-15)
+        for one, other in zip(ours, theirs, strict=True)
+    )
 
 
 def float_out_of_range(difference: Difference) -> bool:
@@ -170,6 +186,21 @@ def unneeded_operand(difference: Difference) -> bool:
     return has_null or difference.has_form(is_conditional)
 
 
+def text_for_varchar(difference: Difference) -> bool:
+    ours, theirs = difference.ours, difference.theirs
+    return ours.text == theirs.text and (ours.type_oid, theirs.type_oid) == (TEXT, VARCHAR)
+
+
+def numeral_beside_its_pattern(difference: Difference) -> bool:
+    """The text has an exponent, more digits than the pattern, or a point that the pattern lacks."""
+    if not difference.has_form(r"^to_number\("):
+        return False
+    text, pattern = re.findall(r"'([^']*)'", difference.expression.sql)
+    digits = len(re.sub(r"\D", "", text.partition(".")[0]))
+    room = len(re.sub(r"[^09]", "", pattern.partition(".")[0]))
+    return "e" in text.lower() or digits > room or ("." in text and "." not in pattern)
+
+
 def further_arguments(difference: Difference) -> bool:
     return any(message in difference.theirs.error for message in ACCEPTED_ERRORS)
 
@@ -180,6 +211,8 @@ RULES: dict[str, Callable[[Difference], bool]] = {
     "floats: the last digit": last_digit_of_float,
     "floats: out of range": float_out_of_range,
     "floats: NaN and infinity": function_of_special_float,
+    "`char(n)`, `name`: varchar": text_for_varchar,
+    "`to_number`: other texts": numeral_beside_its_pattern,
     "`time`: milliseconds": milliseconds_of_time,
     "`timestamp(p)`: sums": milliseconds_of_sum,
     "`timestamp(p)`: ties": tie_before_2000,
