@@ -168,7 +168,7 @@ def test_a_copy_suspends_its_sinks_and_warns_of_their_targets(rainstorm, restore
     postgres.sql(
         "CREATE TABLE stock (id int PRIMARY KEY); CREATE TABLE exact (LIKE stock INCLUDING ALL)"
     )
-    once = ", 'sink.delivery-guarantee' = 'exactly-once'"
+    once = "'sink.delivery-guarantee' = 'exactly-once'"
     with closing(Receiver()) as receiver:
         rainstorm.start_cluster()
         rainstorm.sql(
@@ -193,7 +193,7 @@ def test_a_copy_suspends_its_sinks_and_warns_of_their_targets(rainstorm, restore
         assert sinks == stopped | {"void": (False, False)}
         assert len(receiver.accepted()) == 1
         assert "may differ" in restored.attempt("sql", "-c", "ALTER SINK copy RESUME").stderr
-        wait_until("the sink writes", lambda: len(postgres.sql("SELECT FROM stock")) == 2)
+        wait_until("the sink writes", lambda: len(postgres.sql("SELECT id FROM stock")) == 2)
         assert "may differ" in restored.sql("SHOW SINKS")[0]["error"]
 
 

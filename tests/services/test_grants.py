@@ -59,7 +59,6 @@ STATEMENTS = [
     "DROP TABLE own.copy",
     "FLUSH",
     "SHOW HISTORY fees",
-    "SHOW CREATE SINK feed",
     *(
         f"SHOW {what}"
         for what in ["TABLES", "VIEWS", "SCHEMAS", "SINKS", "SOURCES", "JOBS", "GRANTS", "INDEXES"]

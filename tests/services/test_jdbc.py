@@ -191,7 +191,7 @@ def test_a_task_that_stays_behind_gives_up_its_second_connection(rainstorm, post
 @pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
 def test_a_key_with_a_null_has_one_row(rainstorm, postgres, guarantee):
     postgres.sql("CREATE TABLE report (region text, year int, total bigint, UNIQUE (region, year))")
-    target = postgres.jdbc("report", f", 'sink.delivery-guarantee' = '{guarantee}'")
+    target = postgres.jdbc("report", f"'sink.delivery-guarantee' = '{guarantee}'")
     rainstorm.start_cluster()
     rainstorm.sql(
         f"""CREATE TABLE orders (id int PRIMARY KEY, region text, year int, amount int);
