@@ -184,6 +184,7 @@ def test_a_sink_is_suspended_if_another_writer_changes_its_rows(rainstorm, api):
     api.run("UPDATE t SET n = 3; FLUSH")
     wait_until("it is suspended", lambda: sink(rainstorm, "s")["state"] == "suspended")
     assert "db.s" in sink(rainstorm, "s")["error"]
+    assert "another writer has changed its rows" in api.run("FLUSH").text
     assert rows(api, "lake.db.s") == [[1, 2]]
 
 

@@ -82,20 +82,25 @@ impl Scripts {
                 if resumed.is_none() {
                     log_ddl(&planned);
                 }
-                // A script that needs no catalog still runs if that cannot be read or written.
-                if planned.steps.iter().any(writes_rows)
-                    && let Err(error) = Box::pin(self.planner.catalog.upgrade()).await
-                {
-                    tracing::debug!(%error, "the catalog keeps its format for now");
-                }
-                // An embedded cluster resumes no jobs by itself, but its sessions need current views.
-                planned.shared_catalog().inspect(|_| self.reconcile_views());
-                if may_remove_privileges(&planned) {
-                    Box::pin(self.await_forbidden_sinks()).await;
-                }
+                Box::pin(self.follow_commit(&planned)).await;
                 self.remember_insert(request, &planned);
                 return Ok(planned);
             }
+        }
+    }
+
+    /// Brings the catalog's format, the views and the sinks into line with a script that has been committed.
+    async fn follow_commit(self: &Arc<Self>, planned: &Planned) {
+        // A script that needs no catalog still runs if that cannot be read or written.
+        if planned.steps.iter().any(writes_rows)
+            && let Err(error) = Box::pin(self.planner.catalog.upgrade()).await
+        {
+            tracing::debug!(%error, "the catalog keeps its format for now");
+        }
+        // An embedded cluster resumes no jobs by itself, but its sessions need current views.
+        planned.shared_catalog().inspect(|_| self.reconcile_views());
+        if may_remove_privileges(planned) {
+            Box::pin(self.await_forbidden_sinks()).await;
         }
     }
 }

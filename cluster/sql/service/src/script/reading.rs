@@ -81,9 +81,7 @@ impl Scripts {
             floor = floor.max(timeline.confirmed_now().await?);
         }
         let (deadline, mut served) = (clock.instant() + settings.timeout, relations.to_vec());
-        let mut urls = relations.iter().map(|relation| relation.url());
-        let may_be_replaced =
-            urls.any(|it| it.contains("/view-") || GenerationId::of_url(it).is_some());
+        let may_be_replaced = relations.iter().any(|relation| is_replaceable(relation.url()));
         let mut faults = Vec::new();
         let mut moment = loop {
             if may_be_replaced {
@@ -396,13 +394,21 @@ impl Scripts {
                 return Ok(None);
             }
             if self.is_out_of_service(name, catalog, at) {
+                let cause = self.refused_commit(name, catalog);
+                let cause = cause.map(|cause| format!(": {}", reader.quoting.cause(cause)));
                 return Ok(Some(format!(
                     "{kind} '{name}' lacks some writes, because it or one of its inputs \
-                     is not running"
+                     is not running{}",
+                    cause.unwrap_or_default()
                 )));
             }
         }
     }
+}
+
+/// Returns whether a directory is that of a view, or of a table of a source.
+fn is_replaceable(url: &str) -> bool {
+    url.contains("/view-") || GenerationId::of_url(url).is_some()
 }
 
 /// Returns the present definition of a view or of a table of a source, whose rows may be in another

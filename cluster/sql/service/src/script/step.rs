@@ -14,6 +14,7 @@ use rainstorm_engine::time::Zone;
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::transaction::LockMode;
+use rainstorm_planner::user::UserCommand;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
@@ -113,12 +114,7 @@ impl ScriptRun {
                 self.drop_job(&name, if_exists, events).boxed().await
             }
             Step::Secret(it) => secrets::execute(storage, it, events).await,
-            Step::User(it) => {
-                let users = &self.scripts.planner.users;
-                users.execute(it, self.user.as_ref(), &self.accounts, events).await?;
-                self.scripts.await_forbidden_sinks().boxed().await;
-                Ok(())
-            }
+            Step::User(command) => self.user_step(command, events).boxed().await,
             Step::ShowMembers => self.show_members(events).await,
             Step::AnalyzeJob { name } => self.analyze_job(&name, events).await,
             Step::Batch { query, memory_budget_bytes, analyzed } => {
@@ -155,6 +151,13 @@ impl ScriptRun {
         };
         let job = Box::pin(self.job(number, plan, zone, events));
         self.scripts.statements.with_timeout(timeout, job).await
+    }
+
+    async fn user_step(&self, command: UserCommand, events: &Events) -> Result<(), Stop> {
+        let users = &self.scripts.planner.users;
+        users.execute(command, self.user.as_ref(), &self.accounts, events).await?;
+        self.scripts.await_forbidden_sinks().boxed().await;
+        Ok(())
     }
 
     async fn show_members(&self, events: &Events) -> Result<(), Stop> {

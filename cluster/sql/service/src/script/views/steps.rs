@@ -264,6 +264,17 @@ impl Scripts {
         Ok(true)
     }
 
+    /// Returns the error that has stopped a sink into an external catalog.
+    pub(in crate::script) fn refused_commit(
+        &self,
+        name: &str,
+        catalog: &Catalog,
+    ) -> Option<String> {
+        let sink = catalog.exact_table(name).filter(|view| view.is_sink_into_catalog())?;
+        let job = self.views.newest(&sink.materialization()?)?.job()?;
+        Some(job.describe().error).filter(|error| !error.is_empty())
+    }
+
     /// Waits until all builds of a dropped view are gone.
     pub(super) async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
         let mut builds = self.views.builds_of(id);
