@@ -85,9 +85,8 @@ pub(super) fn take_as_of(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<Box<E
     let mut parser = parser.with_tokens_with_locations(tokens[after..].to_vec());
     let expr = parser.parse_expr().map_err(|it| SqlError::from(it).or_at(tokens[start].span))?;
     let next = parser.peek_token_ref();
-    // A semicolon has been put before ON CONFLICT.
     let ends_query = matches!(next.token, Token::EOF | Token::RParen | Token::SemiColon)
-        || is_among(&["RETURNING", "TO"], next);
+        || is_among(&["ON", "RETURNING", "TO"], next);
     if !is_subscription && !ends_query {
         let message = "AS OF must be the last clause of a query";
         return Err(SqlError::at(SqlErrorCode::Parse, tokens[start].span, message));
