@@ -153,6 +153,7 @@ items! {
     schemas_grants_pages_and_encrypted_secrets_are_kept: "0.3.0-grants/grants",
     replaced_views_drafts_and_sinks_continue: "0.3.0-pipeline/pipeline",
     iceberg_catalogs_sinks_and_followers_continue: "0.3.0-iceberg/iceberg",
+    iceberg_sinks_with_recorded_field_ids_continue: "0.4.0-iceberg/iceberg",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
     backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",
