@@ -43,6 +43,7 @@ STATEMENTS = [
     "SELECT * FROM fees WHERE id = 1",
     "SELECT * FROM fees WHERE id = 1",
     "SELECT * FROM income AS OF now()",
+    "SELECT * FROM all_fees AS OF 5",
     "SELECT * FROM visits",
     "SET 'execution.runtime-mode' = 'streaming'; SELECT * FROM all_fees; RESET",
     "SET 'execution.runtime-mode' = 'streaming'; SELECT * FROM from_file; RESET",

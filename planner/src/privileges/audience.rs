@@ -42,7 +42,7 @@ impl Audience {
         self.sees(view) && !user.reads_beyond_catalog(view) && record.inputs().iter().all(may_read)
     }
 
-    /// Masks the quoted names of the objects that are hidden from it, unless `statement` has them.
+    /// Masks the names of the hidden objects that a message quotes, unless `statement` has them.
     #[must_use]
     pub fn masked(&self, message: &str, statement: &str) -> String {
         let Some(user) = &self.0 else { return message.to_owned() };
@@ -52,8 +52,12 @@ impl Audience {
                 user.sees(Namespace::Relation, name) && user.sees(Namespace::Schema, name);
             !(is_seen || statement.to_lowercase().contains(&short_name.to_lowercase()))
         };
-        let parts = message.split('\'').map(|part| if is_hidden(part) { MASK } else { part });
-        parts.collect::<Vec<_>>().join("'")
+        let hidden = message.split('\'').filter(|part| is_hidden(part));
+        // A hint may repeat a name without its quotes.
+        hidden.fold(message.to_owned(), |text, name| {
+            let text = text.replace(&format!("'{name}'"), &format!("'{MASK}'"));
+            text.replace(&format!(" {name} "), &format!(" {MASK} "))
+        })
     }
 }
 
