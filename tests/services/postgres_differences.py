@@ -16,6 +16,7 @@ from expressions import Expression
 # The oids of types.
 TEXT = 25
 FLOAT8 = 701
+REALS = 1021
 FLOATS = 1022
 VARCHAR = 1043
 TIME = 1083
@@ -32,8 +33,10 @@ EQUAL_INTERVALS = ({"1 day", "24:00:00"}, {"1 mon", "30 days"}, {"-1 mons", "-30
 ACCEPTED_ERRORS = (
     "timestamps cannot be binned into intervals containing months or years",
     "stride must be greater than zero",
-    "operator does not exist: smallint[]",
-    "operator does not exist: integer[]",
+    *(
+        f"operator does not exist: {kind}[]"
+        for kind in ("smallint", "integer", "real", "double precision")
+    ),
     "cannot delete from object using integer index",
     "cannot delete from scalar",
     "cannot delete path in scalar",
@@ -87,6 +90,17 @@ def is_close(ours: Decimal | None, theirs: Decimal | None) -> bool:
     return abs(EXACT.subtract(ours, theirs)) <= place
 
 
+def all_close(values: tuple[str, str], tolerance: float) -> bool:
+    """Returns whether two floats, or two arrays of them, agree within a relative tolerance."""
+    ours, theirs = map(numbers, values)
+    return len(ours) == len(theirs) and all(
+        one is other
+        if one is None or other is None
+        else math.isclose(one, other, rel_tol=tolerance)
+        for one, other in zip(ours, theirs, strict=True)
+    )
+
+
 def trailing_zeros(difference: Difference) -> bool:
     values = difference.values(NUMERIC, NUMERICS)
     return values is not None and numbers(values[0]) == numbers(values[1])
@@ -111,11 +125,7 @@ def last_digit_of_float(difference: Difference) -> bool:
     forms = r"^(cbrt|date_part|degrees|exp|ln|log10|power|sin)\(|AS FLOAT\[\]"
     if values is None or not difference.has_form(forms):
         return False
-    ours, theirs = map(numbers, values)
-    return len(ours) == len(theirs) and all(
-        one is other if one is None or other is None else math.isclose(one, other, rel_tol=1e-15)
-        for one, other in zip(ours, theirs, strict=True)
-    )
+    return all_close(values, 1e-15)
 
 
 def float_out_of_range(difference: Difference) -> bool:
@@ -201,6 +211,37 @@ def numeral_beside_its_pattern(difference: Difference) -> bool:
     return "e" in text.lower() or digits > room or ("." in text and "." not in pattern)
 
 
+def either_zero(difference: Difference) -> bool:
+    values = difference.values(FLOAT8)
+    return set(values or ()) == {"0", "-0"} and difference.has_form(r"^(greatest|least)\(")
+
+
+def formatted_tie(difference: Difference) -> bool:
+    is_tie = any((operand.text or "").endswith("5") for operand in difference.operands[:1])
+    return (
+        is_tie
+        and difference.has_form(r"^to_char\(\$(numeric|float)")
+        and not difference.theirs.error
+    )
+
+
+def formatted_overflow(difference: Difference) -> bool:
+    values = difference.values(TEXT)
+    return (
+        difference.has_form(r"^to_char\(")
+        and values is not None
+        and all("#" in text for text in values)
+    )
+
+
+def cast_of_mixed_elements(difference: Difference) -> bool:
+    """The elements of the constructor have become floats before the cast."""
+    values = difference.values(NUMERICS)
+    if values is None or not difference.expression.sql.startswith("(CAST((ARRAY["):
+        return False
+    return difference.operands[0].type_oid in (REALS, FLOATS) and all_close(values, 1e-5)
+
+
 def further_arguments(difference: Difference) -> bool:
     return any(message in difference.theirs.error for message in ACCEPTED_ERRORS)
 
@@ -209,10 +250,14 @@ RULES: dict[str, Callable[[Difference], bool]] = {
     "`numeric`: trailing zeros": trailing_zeros,
     "`numeric`: 18 places": places_of_numeric,
     "floats: the last digit": last_digit_of_float,
+    "floats: equal zeros": either_zero,
+    "floats: ties in to_char": formatted_tie,
+    "`to_char`, `to_number`: overflow": formatted_overflow,
+    "rows and arrays: casts": cast_of_mixed_elements,
     "floats: out of range": float_out_of_range,
     "floats: NaN and infinity": function_of_special_float,
     "`char(n)`, `name`: varchar": text_for_varchar,
-    "`to_number`: other texts": numeral_beside_its_pattern,
+    "`to_char`, `to_number`: other texts": numeral_beside_its_pattern,
     "`time`: milliseconds": milliseconds_of_time,
     "`timestamp(p)`: sums": milliseconds_of_sum,
     "`timestamp(p)`: ties": tie_before_2000,

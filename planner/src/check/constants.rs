@@ -45,9 +45,23 @@ pub(crate) fn constant_value(expr: &Expr) -> Option<ScalarValue> {
     }
 }
 
+/// Returns whether the elements of an array have not been coerced yet. Evaluating it would panic.
+fn is_mixed_array(expr: &Expr, schema: &DFSchema) -> bool {
+    let Expr::ScalarFunction(call) = expr else { return false };
+    if call.name() != "make_array" {
+        return false;
+    }
+    let types = call.args.iter().filter_map(|element| element.get_type(schema).ok());
+    let mut types = types.filter(|data_type| !data_type.is_null());
+    types.next().is_some_and(|first| types.any(|other| !other.equals_datatype(&first)))
+}
+
 /// Evaluates an expression without columns. Returns `None` if it cannot be planned.
 fn compute(expr: &Expr) -> Result<Option<ScalarValue>> {
     let empty = DFSchema::empty();
+    if expr.exists(|part| Ok(is_mixed_array(part, &empty)))? {
+        return Ok(None);
+    }
     let planning = PhysicalPlanningContext::default();
     let Ok(physical) = create_physical_expr(expr, &empty, &ExecutionProps::new(), &planning) else {
         return Ok(None);

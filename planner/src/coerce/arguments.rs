@@ -57,7 +57,7 @@ pub(crate) fn fold_rounded_places(mut expr: Expr, version: SemanticsVersion) -> 
         && version >= SemanticsVersion::V4
         && let ("round", [_, places]) = (call.func.name(), call.args.as_mut_slice())
         && matches!(places, Expr::Cast(_) | Expr::Negative(_) | Expr::BinaryExpr(_))
-        && let Some(value) = constant_value(places).filter(|value| !value.is_null())
+        && let Some(value) = constant_value(places)
     {
         *places = Expr::Literal(value, None);
         return Transformed::yes(expr);
