@@ -106,9 +106,13 @@ impl BatchPlan {
         if is_serial {
             how.order = how.order.min(JoinOrder::Connected);
         }
+        let mut optimized = optimized(&plan, how)?;
+        if super::recent::reads_system(&plan) {
+            // A guard would join the time bound of the logs to the predicate that it stands for.
+            optimized = with_filters_at_sources(optimized)?;
+        }
         // Guards come after DataFusion's rules, which would undo them.
-        let optimized =
-            guard_plan(with_names_of_parts(optimized(&plan, how)?, last_taken_number(&plan)?)?)?;
+        let optimized = guard_plan(with_names_of_parts(optimized, last_taken_number(&plan)?)?)?;
         let optimized = without_empty_relations(optimized)?
             .rewrite_up(nested_fields::prune_nested_fields)?
             .data;
@@ -215,7 +219,8 @@ fn with_filters_at_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
         let conditions = split_conjunction_owned(filter.predicate.clone());
         let (first, later): (Vec<Expr>, Vec<Expr>) =
             conditions.into_iter().partition(|condition| enforces(table, condition));
-        let scan = TableScan { filters: unnormalize_cols(first), ..scan.clone() };
+        let filters = [scan.filters.clone(), unnormalize_cols(first)].concat();
+        let scan = TableScan { filters, ..scan.clone() };
         let scan = LogicalPlan::TableScan(scan);
         Ok(Transformed::yes(match conjunction(later) {
             Some(later) => LogicalPlan::Filter(Filter::try_new(later, Arc::new(scan))?),
