@@ -212,8 +212,11 @@ def numeral_beside_its_pattern(difference: Difference) -> bool:
 
 
 def either_zero(difference: Difference) -> bool:
-    values = difference.values(FLOAT8)
-    return set(values or ()) == {"0", "-0"} and difference.has_form(r"^(greatest|least)\(")
+    has_minus_zero = any(operand.text == "-0" for operand in difference.operands)
+    values = difference.values(FLOAT8, TEXT)
+    if values is None or not difference.has_form(r"^(greatest|least|nullif|to_char)\("):
+        return False
+    return has_minus_zero and values[0].strip(" +-") == values[1].strip(" +-")
 
 
 def formatted_tie(difference: Difference) -> bool:

@@ -161,7 +161,9 @@ pub(crate) fn check_generated_length(name: &str, args: &[Expr]) -> Result<()> {
     let Some(times) = number.and_then(|value| value.to_string().parse::<i128>().ok()) else {
         return Ok(());
     };
-    let each = match constant_value(text) {
+    // The arguments of a call have not been coerced yet, so evaluating it could panic.
+    let has_call = text.exists(|part| Ok(matches!(part, Expr::ScalarFunction(_))))?;
+    let each = match (!has_call).then(|| constant_value(text)).flatten() {
         Some(text) if name == "repeat" => text.try_as_str().flatten().map_or(1, str::len),
         _ => 1,
     };
