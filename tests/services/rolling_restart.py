@@ -43,12 +43,14 @@ def feed(directory: Path, has_ended: Event) -> int:
 def read_view(ports: list[int]) -> tuple[int, int]:
     """Reads the view at the first master that answers, and returns its count and the failures."""
     errors: list[Exception] = []
-    for port in ports:
+    # While the leader resigns, every master may fail once.
+    for port in ports * 2:
         try:
             with psycopg.connect(host="127.0.0.1", port=port, user="reader", autocommit=True) as it:
                 ((rows, different),) = it.execute("SELECT * FROM totals").fetchall()
         except psycopg.Error as error:
             errors.append(error)
+            time.sleep(0.2)
             continue
         if rows != different:
             raise AssertionError(f"the view counts {rows} rows, of which {different} differ")
