@@ -5,14 +5,15 @@ use std::fmt::Write as _;
 use std::fs;
 use std::sync::Arc;
 
-use rainstorm_engine::graph::{JobGraph, Node, hash_of, structural_ids};
-use rainstorm_engine::migration::{release_0_1_0, single_node};
-use rainstorm_engine::semantics::SemanticsVersion;
-use rainstorm_engine::time::{ClockRef, SystemClock};
-use rainstorm_engine::{OperatorId, connector, operator};
+use rainstorm_core::graph::{JobGraph, Node, hash_of, structural_ids};
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::time::{ClockRef, SystemClock};
+use rainstorm_core::{OperatorId, connector};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_runtime::migration::{release_0_1_0, single_node};
+use rainstorm_runtime::operator;
 
 const PINNED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/operator-ids.sql");
 /// Names the label whose empty lines are filled in.

@@ -3,7 +3,7 @@
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_sql_service::service::error::StatementError;
 use rainstorm_sql_service::sql_state;
 use serde::Serialize;

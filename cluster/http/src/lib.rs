@@ -31,7 +31,7 @@ use axum::routing::{MethodRouter, get_service};
 use object_store::ObjectStore;
 use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::route::Route;

@@ -3,7 +3,7 @@
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload, UpdateVersion};
 use rainstorm_base::format::Format;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::graph::{JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec};
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_core::graph::{JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Error, OperatorId, Result};
 
 use crate::checkpoint::manifest::{Head, Manifest};
 use crate::checkpoint::outline::{self, Outline, Start};
@@ -199,7 +199,7 @@ pub(crate) fn sources(graph: &JobGraph) -> impl Iterator<Item = &SourceSpec> {
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::connector::{Split, SplitState};
+    use rainstorm_core::connector::{Split, SplitState};
 
     use super::*;
     use crate::checkpoint::manifest::{

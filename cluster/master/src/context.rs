@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_core::connector::ConnectorContext;
 use rainstorm_jobs::record::JobRecords;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;

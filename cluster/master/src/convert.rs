@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::{Committable, Split, SplitState};
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Epoch, ErrorKind, JobId, OperatorId, Result, StageId};
+use rainstorm_core::connector::{Committable, Split, SplitState};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Epoch, ErrorKind, JobId, OperatorId, Result, StageId};
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::{Deployment, Failure, StatePlace, WorkerId, WorkerMessage, WorkerSnapshot};
 use rainstorm_proto::master::report_request::Report;
@@ -15,6 +13,8 @@ use rainstorm_proto::master::{FailedReport, FailureKind, Progress, SnapshotRepor
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
+use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::task::TaskId;
 use tonic::Status;
 
 /// Builds the request that deploys a job's tasks on one worker. `peers` has the addresses of all

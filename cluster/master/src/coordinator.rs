@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 
 use crate::context::Context;
 use crate::driver::JobRunner;

@@ -1,6 +1,6 @@
 //! The gRPC services that receive reports, watermarks and drain requests from workers.
 
-use rainstorm_engine::{Attempt, Generation};
+use rainstorm_core::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
 use rainstorm_proto::master::alignment_server::Alignment;
 use rainstorm_proto::master::master_server::Master as MasterService;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, SystemClock};
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;

@@ -64,7 +64,7 @@ impl Cluster {
         access: node::ClientAccess,
     ) -> Result<Self, StartError> {
         // Whoever can use it runs as this account anyway.
-        rainstorm_engine::permissions::Permissions::change(|it| it.python_functions = true);
+        rainstorm_core::permissions::Permissions::change(|it| it.python_functions = true);
         let Config { data, slots, standard_input, key, clock } = config;
         let caller = Caller::for_client(key.clone());
         let cores = || std::thread::available_parallelism().map_or(1, NonZero::get);

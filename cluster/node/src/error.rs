@@ -1,7 +1,7 @@
 //! The errors that prevent a node from starting.
 
 use rainstorm_base::data_directory::IdentityError;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_sdfs::FsError;
 
 /// The reason why a node cannot start. Nothing is left running.

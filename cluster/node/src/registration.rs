@@ -1,6 +1,6 @@
 //! The connectors that have crates of their own.
 
-use rainstorm_engine::connector::{self, Connector};
+use rainstorm_core::connector::{self, Connector};
 
 const CONNECTORS: &[&dyn Connector] = &[
     #[cfg(feature = "kafka")]

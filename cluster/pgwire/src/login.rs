@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use pgwire::messages::startup::Authentication;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_proto::session::Login;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;

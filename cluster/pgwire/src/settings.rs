@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
 use rainstorm_planner::prepared::parse_boolean;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::session::{SEARCH_PATH, Session};

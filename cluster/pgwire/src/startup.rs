@@ -7,7 +7,7 @@ use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
 use rainstorm_sql_service::service::error::{Result, StatementError};

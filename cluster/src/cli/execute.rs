@@ -8,7 +8,7 @@ use arrow::array::{AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use rainstorm_engine::connector::print;
+use rainstorm_builtin::print;
 use rainstorm_net::failure::describe_failure;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;

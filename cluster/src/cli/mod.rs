@@ -44,8 +44,8 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
-use rainstorm_engine::permissions::Permissions;
-use rainstorm_engine::secret::SecretKeys;
+use rainstorm_core::permissions::Permissions;
+use rainstorm_core::secret::SecretKeys;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_node::ClientAccess;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use rainstorm_proto::client::Progress;
 
 /// A status line that is redrawn in place. It is disabled unless standard error is a terminal.

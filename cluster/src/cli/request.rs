@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::secret::MASK;
 use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::ExecuteRequest;
 

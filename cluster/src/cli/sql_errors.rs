@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::SqlError;
 use unicode_width::UnicodeWidthStr;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::{DateTime, SecondsFormat};
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use serde_json::json;
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);

@@ -7,7 +7,7 @@ use object_store::prefix::PrefixStore;
 use object_store::{Error, ObjectStore, integration};
 use rainstorm_cluster::fs::{Config, RemoteStore, Sdfs, SdfsStore};
 use rainstorm_cluster::identity::unique_id;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_core::time::SystemClock;
 use rainstorm_testing::Cluster;
 
 use crate::program;

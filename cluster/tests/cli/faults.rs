@@ -13,7 +13,7 @@ use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutMode};
 use rainstorm_cluster::fs::RemoteStore;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_cluster::fs::{Config, FilesServer, Sdfs};
 use rainstorm_cluster::identity::DataDirectory;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_core::time::SystemClock;
 use rainstorm_proto::files::files_server;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

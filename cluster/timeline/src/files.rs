@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use rainstorm_engine::connector::filesystem::managed::{
-    Change, Difference, Files, Part, StoredTable,
-};
-use rainstorm_engine::connector::http::StoredLog;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::{Error, Result};
+use rainstorm_builtin::http::StoredLog;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Change, Difference, Files, Part, StoredTable};
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 
@@ -105,7 +103,7 @@ impl Timeline {
             (Arc::clone(self), Arc::clone(&alone.handle), Arc::clone(&files));
         let parts =
             match on_thread(async move { timeline.difference(&handle.url, after).await }).await {
-                Err(error) if error.kind() != rainstorm_engine::ErrorKind::Retry => {
+                Err(error) if error.kind() != rainstorm_core::ErrorKind::Retry => {
                     tracing::warn!(url, %error, "the views of a table cannot follow a change");
                     None
                 }

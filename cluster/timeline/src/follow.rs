@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Change, Snapshot};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::{Change, Snapshot};
 use tokio::sync::watch;
 
 use crate::files::dropped;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use arrow::array::Int8Array;
 use futures::TryStreamExt as _;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot, net};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Change, Part, Snapshot, net};
 
 use crate::caching::with_uncommitted;
 use crate::files::dropped;

@@ -40,7 +40,7 @@ mod views;
 mod write;
 mod written;
 
-pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
 pub use self::caching::{Probe, stored_bytes, with_uncommitted};
 pub use self::follow::Follower;

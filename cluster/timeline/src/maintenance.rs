@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Change, Part, PartWriter, StoredTable};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::{Change, Part, PartWriter, StoredTable};
 use tokio::task::JoinSet;
 
 use crate::files::Alone;
@@ -388,7 +388,7 @@ fn history_length(state: &State, relation: &Relation) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::connector::filesystem::managed::{ChangeFile, Files};
+    use rainstorm_filesystem::managed::{ChangeFile, Files};
 
     use super::*;
     use crate::simulation::model::definition;

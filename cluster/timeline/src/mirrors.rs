@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::{Part, Snapshot};
 
 use crate::state::record::Entry;
 use crate::timeline::Timeline;

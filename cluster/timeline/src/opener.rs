@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_core::Result;
+use rainstorm_core::connector::ConnectorContext;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;

@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rainstorm_engine::connector::filesystem::managed::{
-    Part, Reply, Request, Snapshot, TimelineClient,
-};
-use rainstorm_engine::connector::http::log_definition;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::{Error, Result};
+use rainstorm_builtin::http::log_definition;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Part, Reply, Request, Snapshot, TimelineClient};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use crate::files::{busy, dropped};

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::filesystem::managed::StoredTable;
-use rainstorm_engine::connector::maintenance::{
+use rainstorm_core::connector::maintenance::{
     BackgroundMaintenance, Maintenance, Outcome, RetainedCheckpoints,
 };
-use rainstorm_engine::connector::timeline::{Definition, ManagedSink, Timestamp};
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::timeline::{Definition, ManagedSink, Timestamp};
+use rainstorm_core::connector::{
     self, CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
 };
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::{Epoch, Generation, JobId, Result};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::{Epoch, Generation, JobId, Result};
+use rainstorm_filesystem::managed::StoredTable;
 use rainstorm_sdfs::is_using_reserve;
 
 use crate::files::Alone;

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::Snapshot;
-use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_filesystem::managed::Snapshot;
 
 use crate::follow::Follower;
 use crate::state::State;

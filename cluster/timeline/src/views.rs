@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::select_all;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::Part;
 use tokio::sync::{mpsc, watch};
 
 use crate::files::{Alone, dropped};

@@ -4,9 +4,9 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::managed::{Files, Part, Snapshot};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Files, Part, Snapshot};
 
 use crate::files::{Alone, dropped};
 use crate::state::record::Entry;

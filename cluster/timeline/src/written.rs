@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use arrow::array::RecordBatch;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch::columns::normalise;
-use rainstorm_engine::connector::timeline::Definition;
-use rainstorm_engine::hash::{hash_bytes, hash_columns};
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::hash::{hash_bytes, hash_columns};
 
 /// The most rows that are remembered. Beyond it, all rows of the table with the most count as written.
 const ROWS_MAX: usize = 1 << 20;

@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use rainstorm_base::runtime::OwnRuntime;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 

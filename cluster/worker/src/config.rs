@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::execution::TaskContext;
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_core::connector::ConnectorContext;
 use rainstorm_net::dial::Caller;
 
 /// The configuration of a worker.

@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use rainstorm_base::timeline::timeline_start;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Generation, JobId, StageId};
+use rainstorm_core::{Attempt, Generation, JobId, StageId};
 use rainstorm_proto::worker as proto;
+use rainstorm_runtime::task::TaskId;
 use tonic::Status;
 
 /// Identifies one deployment of a job. Among the attempts of one job, newer ones compare greater.

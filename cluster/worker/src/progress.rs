@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use rainstorm_engine::format::notes::Note;
-use rainstorm_engine::graph::{JobGraph, Stage};
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::{self, Activity, Meter, TaskId, TaskMetrics};
+use rainstorm_core::graph::{JobGraph, Stage};
+use rainstorm_formats::notes::Note;
 use rainstorm_proto::master::{InputNote, Progress, input_note};
 use rainstorm_proto::monitor::{
     OperatorMeasures, SourceCounts, SplitWatermark, TableWatermark, TaskMeasures,
 };
+use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::task::{self, Activity, Meter, TaskId, TaskMetrics};
 
 /// Adds up the counters of tasks.
 pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>) -> Progress {

@@ -7,12 +7,12 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::Stream;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::graph::ChangelogMode;
-use rainstorm_engine::task::{ClientSink, TaskId};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::worker as proto;
 use rainstorm_proto::worker::results_event::{End, Event};
+use rainstorm_runtime::task::{ClientSink, TaskId};
 use tokio::sync::mpsc;
 use tonic::Status;
 

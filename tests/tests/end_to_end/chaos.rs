@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use libtest_mimic::{Failed, Trial};
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, pause, retry, signal};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;

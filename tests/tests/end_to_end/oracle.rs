@@ -11,12 +11,12 @@ use arrow::csv::WriterBuilder;
 use arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef, TimeUnit};
 use datafusion::prelude::{SessionConfig, SessionContext};
 use libtest_mimic::Failed;
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::batch_query::BatchTable;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SystemClock;
+use rainstorm_runtime::batch_query::BatchTable;
 
 /// Rows of q13's side table.
 const SIDE_ROWS: usize = 10_000;

@@ -8,15 +8,15 @@ use arrow::array::RecordBatch;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::datasource::MemTable;
 use datafusion::prelude::{SessionConfig, SessionContext};
-use rainstorm_engine::JobId;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::task::run_local;
-use rainstorm_engine::time::{ClockRef, SystemClock};
+use rainstorm_core::JobId;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{ClockRef, SystemClock};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_runtime::task::run_local;
 
 const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 

@@ -7,10 +7,10 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
-use rainstorm_engine::Error;
-use rainstorm_engine::format::{CsvStyle, json_text, write_csv};
-use rainstorm_engine::function::intervals_in_days;
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::Error;
+use rainstorm_core::wording::type_sql;
+use rainstorm_formats::{CsvStyle, json_text, write_csv};
+use rainstorm_functions::intervals_in_days;
 use rainstorm_sql_service::service::rows::Columns;
 use serde_json::{Value, json};
 

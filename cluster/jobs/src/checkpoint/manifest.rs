@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::connector::{CommitId, Committable, Split, SplitState};
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{Epoch, Generation, JobId, OperatorId};
+use rainstorm_core::connector::{CommitId, Committable, Split, SplitState};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Epoch, Generation, JobId, OperatorId};
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::outline::Outline;

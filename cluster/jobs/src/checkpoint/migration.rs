@@ -1,4 +1,4 @@
-//! Reads the manifests of earlier releases. [`rainstorm_engine::migration`] handles their operator
+//! Reads the manifests of earlier releases. [`rainstorm_runtime::migration`] handles their operator
 //! ids and state.
 //!
 //! | format | release | lacks |
@@ -10,9 +10,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::migration::{release_0_1_0, single_node};
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_runtime::migration::{release_0_1_0, single_node};
 
 use crate::checkpoint::manifest::{Ancestor, Manifest};
 use crate::checkpoint::outline::{Outline, Part, Role, table_title};

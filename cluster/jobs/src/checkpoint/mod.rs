@@ -13,7 +13,7 @@ pub(crate) mod outline;
 mod semantics;
 pub(crate) mod store;
 
-use rainstorm_engine::Epoch;
+use rainstorm_core::Epoch;
 
 /// The checkpoint that a job starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

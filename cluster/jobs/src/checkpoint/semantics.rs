@@ -1,6 +1,6 @@
 //! How a manifest stores the semantics of its job.
 
-use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

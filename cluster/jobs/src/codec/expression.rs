@@ -13,8 +13,8 @@ use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use datafusion_proto::protobuf::PhysicalExprNode;
 use prost::Message;
-use rainstorm_engine::function::with_own_sequences;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::with_own_sequences;
 
 pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     if messages(expression) > MESSAGES_MAX {

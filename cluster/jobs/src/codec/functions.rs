@@ -8,7 +8,7 @@ use datafusion::execution::{FunctionRegistry, TaskContext};
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 use datafusion::prelude::SessionConfig;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::function::registry;
+use rainstorm_functions::registry;
 
 /// Returns the engine's functions in the form in which [`decode_graph`](super::decode_graph)
 /// looks them up. Functions of the current time read `clock`.

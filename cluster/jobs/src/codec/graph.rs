@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use datafusion::execution::TaskContext;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, Edge, JobGraph, Partitioning, SinkSpec, SinkTarget, SourceSpec, Stage,
     WatermarkSpec,
 };
-use rainstorm_engine::{OperatorId, Result, StageId};
+use rainstorm_core::{OperatorId, Result, StageId};
 use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::edge::Partitioning as Wire;
 

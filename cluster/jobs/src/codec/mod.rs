@@ -19,7 +19,7 @@ pub use pieces::pieces;
 pub use rows::check_size;
 pub use rows::encode_streams;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 
 /// Returns the error for a required field that is missing.
 fn missing(what: &str) -> Error {

@@ -8,8 +8,8 @@ use datafusion::logical_expr::WindowFunctionDefinition::{AggregateUDF, WindowUDF
 use datafusion::logical_expr::{WindowFrame, WindowFunctionDefinition};
 use datafusion_proto::protobuf;
 use prost::Message as _;
-use rainstorm_engine::graph::{OperatorNode, OperatorSpec, Value};
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_core::graph::{OperatorNode, OperatorSpec, Value};
+use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::value::Kind;
 

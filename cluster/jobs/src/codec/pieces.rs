@@ -2,8 +2,8 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
-use rainstorm_engine::batch::TARGET_BATCH_ROWS;
-use rainstorm_engine::views;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::views;
 
 /// The size limit of a piece with several rows, in bytes. It is small compared with the message
 /// size limit.

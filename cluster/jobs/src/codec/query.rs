@@ -15,11 +15,11 @@ use datafusion_proto::logical_plan::{AsLogicalPlan as _, LogicalExtensionCodec};
 use datafusion_proto::protobuf::LogicalPlanNode;
 use prost::Message;
 use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
-use rainstorm_engine::batch_query::QueryTable;
-use rainstorm_engine::function::{call_number, numbered};
-use rainstorm_engine::graph::BatchQuery;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::BatchQuery;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::{call_number, numbered};
 use rainstorm_proto::graph as proto;
+use rainstorm_runtime::batch_query::QueryTable;
 
 use super::graph::{decode_source, encode_source};
 

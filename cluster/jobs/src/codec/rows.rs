@@ -3,7 +3,7 @@
 use arrow::array::RecordBatch;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 
 use super::pieces;

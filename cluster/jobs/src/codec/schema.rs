@@ -8,7 +8,7 @@ use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use bytes::Bytes;
 use datafusion_proto::protobuf;
 use prost::Message;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 pub(super) fn encode_schema(schema: &Schema) -> Result<Bytes> {
     let message = protobuf::Schema::try_from(schema)

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use rainstorm_engine::graph::{JobSettings, RestartStrategy};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::{JobSettings, RestartStrategy};
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::graph as proto;
 
 pub(super) fn encode_settings(settings: &JobSettings) -> proto::Settings {

@@ -15,8 +15,8 @@ use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionEx
 use proptest::prelude::*;
 use prost::Message;
 use rainstorm_base::time::{ClockRef, SimulatedClock};
-use rainstorm_engine::graph::*;
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::graph::*;
+use rainstorm_core::{OperatorId, StageId};
 use rainstorm_proto::graph as proto;
 
 use super::{decode_graph, encode_graph, query};
@@ -300,7 +300,7 @@ fn graph() -> JobGraph {
     let settings = JobSettings {
         idle_timeout: Some(std::time::Duration::from_millis(1500)),
         stays_open: Some(std::time::Duration::from_millis(2500)),
-        restarts: rainstorm_engine::graph::RestartStrategy::none(),
+        restarts: rainstorm_core::graph::RestartStrategy::none(),
         failed_checkpoints_max: Some(3),
         ..JobSettings::default()
     };
@@ -342,7 +342,7 @@ fn arithmetic_is_checked_after_shipping() {
     let rows = RecordBatch::try_from_iter([("key", keys), ("price", prices)]).unwrap();
     let error = exprs[1].evaluate(&rows).unwrap_err();
     assert_eq!(
-        rainstorm_engine::wording::reason(&error),
+        rainstorm_core::wording::reason(&error),
         "9223372036854775807 + 9223372036854775807 does not fit BIGINT"
     );
 }
@@ -397,7 +397,7 @@ fn an_expression_over_a_column_that_is_not_there_is_refused() {
     bad.stages[1].chain[1].spec = OperatorSpec::Filter(far);
     let encoded = encode_graph(&bad).unwrap();
     let error = decode_graph(&encoded, &functions()).expect_err("column 17 of 4");
-    assert_eq!(error.kind(), rainstorm_engine::ErrorKind::Invalid, "{error}");
+    assert_eq!(error.kind(), rainstorm_core::ErrorKind::Invalid, "{error}");
 }
 
 proptest! {

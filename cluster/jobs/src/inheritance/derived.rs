@@ -8,8 +8,8 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{CastExpr, Column, lit};
-use rainstorm_engine::batch::record_batch;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::{Error, Result};
 
 use super::flows::{Flow, text, texts};
 

@@ -11,11 +11,11 @@ use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNod
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExprRef, split_conjunction};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ColumnOrigins, Node, NodeKind, OperatorNode, OperatorSpec, SourceSpec, canonical_expression,
     canonical_type,
 };
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 /// The rows that come from one source or stateful operator.
 #[derive(Debug, Clone)]

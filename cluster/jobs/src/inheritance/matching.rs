@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::{self, timeline::ManagedScan};
-use rainstorm_engine::graph::{
+use rainstorm_core::Result;
+use rainstorm_core::connector;
+use rainstorm_core::connector::timeline::ManagedScan;
+use rainstorm_core::graph::{
     AggregateCall, ChangelogJoinSpec, ChangelogMode, Emit, OperatorNode, OperatorSpec, Ranking,
     SourceSpec, TopNSpec, Value, canonical_expression, canonical_type,
 };

@@ -19,9 +19,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::{self, timeline::ManagedSink};
-use rainstorm_engine::graph::{
+use rainstorm_core::Result;
+use rainstorm_core::connector;
+use rainstorm_core::connector::timeline::ManagedSink;
+use rainstorm_core::graph::{
     JobGraph, Node, NodeKind, OperatorSpec, RequiredDistribution, SinkTarget, SourceSpec, lineages,
 };
 

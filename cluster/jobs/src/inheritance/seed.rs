@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use rainstorm_engine::graph::{ChangelogMode, NodeKind, OperatorNode, OperatorSpec, hash_of};
-use rainstorm_engine::hash::{hash_keys, key_group};
-use rainstorm_engine::operator::state_of_aggregates;
-use rainstorm_engine::state::{
+use rainstorm_core::graph::{ChangelogMode, NodeKind, OperatorNode, OperatorSpec, hash_of};
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::{OperatorId, Result};
+use rainstorm_runtime::operator::state_of_aggregates;
+use rainstorm_runtime::state::{
     ColumnSelection, StateKind, StateTable, StoredInput, Takeover, file,
 };
-use rainstorm_engine::{OperatorId, Result};
 
 use super::matching::Transfer;
 use super::{Derivation, Fate, Inheritance, keys_of};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Epoch, ErrorKind};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Epoch, ErrorKind};
+use rainstorm_runtime::task::TaskId;
 
 use super::{
     Effect, Failure, JobManager, JobState, Kept, PendingCheckpoint, PlanChoices, Start,

@@ -1,7 +1,7 @@
 //! Ends an attempt, and then either ends the job or restarts it.
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::{Attempt, ErrorKind};
+use rainstorm_core::{Attempt, ErrorKind};
 
 use super::{
     Effect, Failure, JobManager, JobState, PlannedGraph, Prepared, StoreOperation, WorkerPhase,

@@ -5,14 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::{CommitId, Committable, SplitState};
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, StageId};
+use rainstorm_core::connector::{CommitId, Committable, SplitState};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, StageId};
 /// The name of a worker.
 pub use rainstorm_membership::NodeId as WorkerId;
 use rainstorm_proto::state::JobState;
+use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::task::TaskId;
 
 use crate::checkpoint::manifest::{CheckpointRef, Manifest, StatePlace};
 use crate::checkpoint::{Kept, RestorePoint};

@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::SplitState;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
+use rainstorm_core::connector::SplitState;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_proto::state::JobState;
+use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::task::TaskId;
 
 use self::message::{
     Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,

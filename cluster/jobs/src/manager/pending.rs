@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::{Attempt, Epoch, Generation};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Attempt, Epoch, Generation};
+use rainstorm_runtime::state::Counts;
 
 use super::message::{WorkerId, WorkerSnapshot};
 use crate::checkpoint::Kept;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::task::TaskId;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_runtime::task::TaskId;
 
 use super::message::{WorkerId, WorkerSlots};
 
@@ -40,8 +40,8 @@ pub(crate) fn place(
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::StageId;
-    use rainstorm_engine::graph::{JobSettings, Stage};
+    use rainstorm_core::StageId;
+    use rainstorm_core::graph::{JobSettings, Stage};
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::ErrorKind;
-use rainstorm_engine::graph::RestartStrategy;
+use rainstorm_core::ErrorKind;
+use rainstorm_core::graph::RestartStrategy;
 
 use super::message::Failure;
 

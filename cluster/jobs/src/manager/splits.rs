@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::StageId;
-use rainstorm_engine::connector::SplitState;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::task::TaskId;
+use rainstorm_core::StageId;
+use rainstorm_core::connector::SplitState;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_runtime::task::TaskId;
 
 use super::message::{Homes, WorkerId};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};
@@ -65,7 +65,7 @@ pub(crate) fn restored_splits(
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::connector::Split;
+    use rainstorm_core::connector::Split;
 
     use super::*;
     use crate::simulation::graph as simulated_graph;

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::Committable;
-use rainstorm_engine::connector::timeline::ManagedScan;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::connector::Committable;
+use rainstorm_core::connector::timeline::ManagedScan;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{OperatorId, StageId};
+use rainstorm_runtime::task::TaskId;
 
 use super::{Effect, JobManager, JobState, Kept};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};

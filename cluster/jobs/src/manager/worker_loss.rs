@@ -3,7 +3,7 @@
 //! [`Failure`] is a stable type with no field for the worker. These failures are therefore built
 //! and recognised only here, so that no other code depends on their wording.
 
-use rainstorm_engine::ErrorKind;
+use rainstorm_core::ErrorKind;
 
 use super::message::{Failure, WorkerId};
 

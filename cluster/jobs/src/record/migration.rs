@@ -16,7 +16,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
 use rainstorm_base::format::Format;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::client::{ExecuteRequest, Job};
 use serde::Deserialize;
 

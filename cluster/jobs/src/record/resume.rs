@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{Epoch, Error, ErrorKind, Result};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{Epoch, Error, ErrorKind, Result};
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 

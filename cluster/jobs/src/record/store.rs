@@ -7,8 +7,8 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
-use rainstorm_engine::storage::is_system_path;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::storage::is_system_path;
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::client::Job;
 use rainstorm_proto::state::JobState;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::Schema;
-use rainstorm_engine::connector::{Split, SplitState};
-use rainstorm_engine::graph::{
+use rainstorm_core::connector::{Split, SplitState};
+use rainstorm_core::graph::{
     ChangelogMode, JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec, Stage,
 };
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::{OperatorId, StageId};
 
 pub(super) const SOURCE: OperatorId = OperatorId(1);
 pub(super) const SINK: OperatorId = OperatorId(2);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, JobId, StageId};
+use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, JobId, StageId};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, Edge, JobGraph, LimitSpec, OperatorNode, OperatorSpec, Partitioning, Stage,
 };
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
+use rainstorm_core::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
+use rainstorm_runtime::task::TaskId;
 
 use super::graph as simulated_graph;
 use super::*;

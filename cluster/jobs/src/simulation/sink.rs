@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::{CommitId, Committable};
-use rainstorm_engine::{Epoch, Generation, OperatorId};
+use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::{Epoch, Generation, OperatorId};
 
 use crate::Head;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::Committable;
-use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, JobId};
+use rainstorm_core::connector::Committable;
+use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, JobId};
 
 use super::graph::{SINK, SOURCE, graph};
 use crate::{

@@ -1,8 +1,8 @@
 //! The workers of the simulation.
 
-use rainstorm_engine::connector::{Committable, SplitState};
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::TaskId;
+use rainstorm_core::connector::{Committable, SplitState};
+use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::task::TaskId;
 
 use super::*;
 use crate::simulation::graph::{SINK, SOURCE, rows_of};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::{Attempt, Epoch, JobId, Result};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Attempt, Epoch, JobId, Result};
 use rainstorm_jobs::{Adopted, CheckpointStore, HeldHead, WorkerId};
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::{AdoptReply, AdoptRequest};

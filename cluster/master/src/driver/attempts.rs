@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Error, Result};
 use rainstorm_jobs::codec::{self, decode_graph, encode_graph};
 use rainstorm_jobs::{CheckpointStore, Head, json};
 use rainstorm_proto::monitor::SourceCounts;
+use rainstorm_runtime::state::Counts;
 use serde::{Deserialize, Serialize};
 
 use super::sources::InitialSplits;

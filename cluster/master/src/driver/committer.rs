@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::{CommitId, Committable, SinkRef, TableSnapshot};
-use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
-use rainstorm_engine::{ErrorKind, Generation, JobId, OperatorId, Result};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::{CommitId, Committable, SinkRef, TableSnapshot};
+use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget};
+use rainstorm_core::{ErrorKind, Generation, JobId, OperatorId, Result};
 use rainstorm_timeline::Opener;
 
 /// How many times a failed commit is retried before the job fails.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::log_target::EVENTS;
-use rainstorm_engine::graph::{SinkTarget, Stage};
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Generation, StageId};
+use rainstorm_core::graph::{SinkTarget, Stage};
+use rainstorm_core::{Attempt, Generation, StageId};
 use rainstorm_jobs::{Adopted, Deployment, Message, WorkerId};
+use rainstorm_runtime::task::TaskId;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{HeldLease, LeaseStore, PositionStore, SplitState};
-use rainstorm_engine::graph::{JobGraph, Stage};
-use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{HeldLease, LeaseStore, PositionStore, SplitState};
+use rainstorm_core::graph::{JobGraph, Stage};
+use rainstorm_core::memory::MemoryBudget;
 use rainstorm_jobs::{JobState, OperatorKey, Prepared};
+use rainstorm_runtime::batch_query::source_of;
 
 use super::JobRunner;
 use crate::registry::job::Job;

@@ -38,10 +38,10 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Clock, Instant};
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::JobPositions;
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::{ErrorKind, Result};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::JobPositions;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::{ErrorKind, Result};
 use rainstorm_jobs::{
     CheckpointStore, Effect, Failure, HeldHead, JobConfig, JobManager, JobState, Message, WorkerId,
 };

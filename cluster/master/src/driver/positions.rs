@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{JobPositions, PositionStore, Split, SplitState, named};
-use rainstorm_engine::graph::{JobGraph, Stage};
-use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{JobPositions, PositionStore, Split, SplitState, named};
+use rainstorm_core::graph::{JobGraph, Stage};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_runtime::batch_query::source_of;
 
 use super::JobRunner;
 use crate::registry::job::Job;

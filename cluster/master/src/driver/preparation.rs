@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::timeline::timeline_start;
-use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{CommitId, SplitState};
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::{Epoch, Error, Generation, Result, StageId};
+use rainstorm_core::connector::{CommitId, SplitState};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Epoch, Error, Generation, Result, StageId};
 use rainstorm_jobs::{
     CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, OperatorKey,
     Prepared, RestorePoint, SourceState, restore,
 };
+use rainstorm_runtime::batch_query::source_of;
 use tokio_util::sync::CancellationToken;
 
 use super::JobRunner;

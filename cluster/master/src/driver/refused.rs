@@ -1,10 +1,10 @@
 //! Writes the records that the target of an outbox has refused to the job's dead-letter table.
 
-use rainstorm_engine::connector::outbox::{Refusals, Staging};
-use rainstorm_engine::connector::{CommitId, ConnectorContext};
-use rainstorm_engine::graph::{JobGraph, SideOutput};
-use rainstorm_engine::reject::unwritable_rows;
-use rainstorm_engine::{Error, JobId, Result};
+use rainstorm_core::connector::outbox::{Refusals, Staging};
+use rainstorm_core::connector::{CommitId, ConnectorContext};
+use rainstorm_core::graph::{JobGraph, SideOutput};
+use rainstorm_core::{Error, JobId, Result};
+use rainstorm_runtime::reject::unwritable_rows;
 
 use super::committer::Committer;
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{SourceRef, Split};
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::{Epoch, JobId, Result};
+use rainstorm_core::connector::{SourceRef, Split};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Epoch, JobId, Result};
 use rainstorm_jobs::{Manifest, OperatorKey};
+use rainstorm_runtime::batch_query::source_of;
 
 use super::JobRunner;
 use super::committer::tables;

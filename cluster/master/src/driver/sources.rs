@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use rainstorm_engine::StageId;
-use rainstorm_engine::connector::{self, CommitId, ConnectorContext};
-use rainstorm_engine::graph::{JobGraph, SourceSpec, Stage};
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::StageId;
+use rainstorm_core::connector::{self, CommitId, ConnectorContext};
+use rainstorm_core::graph::{JobGraph, SourceSpec, Stage};
+use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::{Deployment, JobState, OperatorKey, Prepared, SourceState};
 use rainstorm_proto::worker::KnownSplits;
 

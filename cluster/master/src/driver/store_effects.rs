@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::TryFutureExt as _;
-use rainstorm_engine::connector::{CommitId, Committable};
-use rainstorm_engine::graph::Stage;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::{Attempt, Error, JobId, OperatorId, Result};
+use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::graph::Stage;
+use rainstorm_core::{Attempt, Error, JobId, OperatorId, Result};
 use rainstorm_jobs::OperatorKey;
 use rainstorm_jobs::{
     ATTEMPT_FORMAT, CheckpointRef, HeldHead, JobState, Kept, Manifest, Message, StatePlace,
 };
+use rainstorm_runtime::state::Counts;
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
 

@@ -5,17 +5,17 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     self, Capabilities, Committable, Connector, SourceReader, SourceRef, Split, SplitEnumerator,
     SplitState, TableOptions,
 };
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec, Stage,
 };
-use rainstorm_engine::option::{OptionResult, OptionSpec};
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, Epoch, Error, Generation, JobId, OperatorId, StageId};
+use rainstorm_core::option::{OptionResult, OptionSpec};
+use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, OperatorId, StageId};
 use rainstorm_jobs::{RestorePoint, WorkerMessage, WorkerSnapshot};
+use rainstorm_runtime::task::TaskId;
 
 use super::*;
 use crate::testing::{Answer, FakeMembers, FakeWorker, files, master};

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::Committable;
-use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::{Epoch, Error, Result};
+use rainstorm_core::connector::Committable;
+use rainstorm_core::{Epoch, Error, Result};
+use rainstorm_filesystem::managed::Part;
 use rainstorm_jobs::{
     CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message,
 };

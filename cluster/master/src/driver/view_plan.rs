@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::WatermarkOptions;
-use rainstorm_engine::connector::timeline::{ManagedScan, ManagedSink, Reads};
-use rainstorm_engine::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec};
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_core::connector::WatermarkOptions;
+use rainstorm_core::connector::timeline::{ManagedScan, ManagedSink, Reads};
+use rainstorm_core::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec};
+use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_jobs::Prepared;
 use rainstorm_timeline::{Definition, Input, Opener, Timeline, ViewSpec};
 

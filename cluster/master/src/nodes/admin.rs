@@ -12,7 +12,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::{Format, NewerFormat};
 use rainstorm_base::time::{Clock, TimestampMs};
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_jobs::{Message, WorkerId, json};
 use rainstorm_membership::boot_of;
 use rainstorm_proto::membership::MemberStatus;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_base::timeline::timeline_start;
-use rainstorm_engine::{Error, JobId, Result};
+use rainstorm_core::{Error, JobId, Result};
 use rainstorm_jobs::{JobState, Message, WorkerId};
 use rainstorm_proto::client;
 use tokio::sync::{mpsc, watch};

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::HeldLease;
+use rainstorm_core::connector::HeldLease;
 use rainstorm_proto::client;
 use rainstorm_proto::monitor::SourceCounts;
 use tokio::sync::Notify;
@@ -48,7 +48,7 @@ fn source_of<'a>(held: &HeldLease, sources: &'a mut Vec<SourceCounts>) -> &'a mu
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::connector::Lease;
+    use rainstorm_core::connector::Lease;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_core::graph::JobGraph;
 use rainstorm_proto::client::Failed;
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::graph::{JobGraph, Stage};
-use rainstorm_engine::{Attempt, Generation};
+use rainstorm_core::graph::{JobGraph, Stage};
+use rainstorm_core::{Attempt, Generation};
 use rainstorm_jobs::WorkerId;
 use rainstorm_proto::master::GroupWatermark;
 use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::memory::ProcessBudget;
+use rainstorm_core::memory::ProcessBudget;
 use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};

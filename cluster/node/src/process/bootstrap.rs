@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_base::data_directory::DataDirectory;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_proto::membership::bootstrap_client::BootstrapClient;
 use rainstorm_proto::membership::bootstrap_server::{Bootstrap, BootstrapServer};

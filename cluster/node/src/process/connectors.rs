@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::storage::{LocalStore, Storage};
+use rainstorm_core::Result;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::storage::{LocalStore, Storage};
 use rainstorm_jobs::location::CheckpointFiles;
 use rainstorm_sql_service::timeline_link;
 

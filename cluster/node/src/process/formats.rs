@@ -7,7 +7,7 @@ use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::Path;
 
 use rainstorm_base::format::Format;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 
 const FILES: [(&str, Format); 6] = [
     ("masters", Format::new("masters", 1)),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rainstorm_base::data_directory::DataDirectory;
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_logs as logs;
 use rainstorm_logs::distributed::LogService;
 use rainstorm_logs::{Archiver, Config, Follower, Journal, Queue, Writer};

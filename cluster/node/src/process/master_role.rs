@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::{ErrorKind, Result};
+use rainstorm_core::{ErrorKind, Result};
 use rainstorm_membership::{Gossip, Health, Member, Role};
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::state::{AdminState, MemberState};

@@ -22,7 +22,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use rainstorm_base::data_directory::{DataDirectory, Identity};
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_http::{HttpConfig, HttpServer};
 use rainstorm_membership::{Contact, Gossip, MembershipRef, find_cluster};
 use rainstorm_net::dial::Caller;

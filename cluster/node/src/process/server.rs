@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use axum::response::Redirect;
 use axum::routing::get;
 use futures::FutureExt as _;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_net::accept;
 use rainstorm_net::dial::FRAME_BYTES_MAX;
 use rainstorm_net::key::ClusterKey;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_jobs::codec;
 use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
 

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::hash_map::{Entry, HashMap};
 use std::rc::Rc;
 
-use rainstorm_engine::postgres::array;
+use rainstorm_core::postgres::array;
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::Value;
 use rainstorm_sql_service::service::error::Result;

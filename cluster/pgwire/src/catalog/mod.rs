@@ -28,7 +28,7 @@ mod tables;
 mod types;
 
 use arrow::array::RecordBatch;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
 use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_sql_service::planning_threads;
 use rainstorm_sql_service::service::error::Result;

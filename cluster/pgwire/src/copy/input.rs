@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
-use rainstorm_engine::format::saved::{SavedText, regular_form};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
+use rainstorm_formats::saved::{SavedText, regular_form};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::Output;
 use rainstorm_sql_service::service::session::Session;

@@ -3,8 +3,8 @@
 //! Drivers rely on PostgreSQL's rules, by which every line is a row and fields match by position. So
 //! data is treated as a file that someone has saved only if it has a header.
 
-use rainstorm_engine::format::CsvStyle;
-use rainstorm_engine::format::saved::FirstLines;
+use rainstorm_formats::CsvStyle;
+use rainstorm_formats::saved::FirstLines;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
 

@@ -14,7 +14,7 @@ mod records;
 mod staged;
 mod target;
 
-use rainstorm_engine::format::saved::SavedText;
+use rainstorm_formats::saved::SavedText;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
 

@@ -7,7 +7,7 @@ use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_sql_service::service::error::Result;
 use rainstorm_sql_service::service::session::Session;
 use tokio::io::AsyncWriteExt as _;

@@ -3,8 +3,8 @@
 use bytes::Buf as _;
 use rainstorm_planner::prepared::{Value, ValueType, parse_interval};
 
-use rainstorm_engine::postgres::array;
-use rainstorm_engine::postgres::uuid::canonical_uuid;
+use rainstorm_core::postgres::array;
+use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::time::{self, DAY, EPOCH_DAYS};
 use super::{JSONB, JSONB_VERSION, OID, Scalar, UUID};

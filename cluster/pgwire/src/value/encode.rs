@@ -11,11 +11,11 @@ use arrow::datatypes::{
     IntervalMonthDayNanoType, Time64MicrosecondType, TimeUnit,
 };
 use bytes::{BufMut as _, BytesMut};
-use rainstorm_engine::format::json_text;
-use rainstorm_engine::function::{intervals_in_days, shown_in_zone};
-use rainstorm_engine::postgres::array;
-use rainstorm_engine::postgres::number::{without_trailing_zeros, write_float};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::postgres::array;
+use rainstorm_core::postgres::number::{without_trailing_zeros, write_float};
+use rainstorm_core::time::Zone;
+use rainstorm_formats::json_text;
+use rainstorm_functions::{intervals_in_days, shown_in_zone};
 use rainstorm_planner::prepared::ValueType;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
@@ -219,7 +219,7 @@ fn intervals(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
     let is_duration = matches!(values.data_type(), DataType::Duration(_));
     let values = if is_duration { intervals_in_days(values) } else { Ok(Arc::clone(values)) };
     let values =
-        values.map_err(|error| rainstorm_engine::Error::compute("convert an interval", error))?;
+        values.map_err(|error| rainstorm_core::Error::compute("convert an interval", error))?;
     either::<IntervalMonthDayNanoType>(
         &values,
         is_binary,

@@ -5,7 +5,7 @@ use arrow::datatypes::{DataType, Date32Type, Time64NanosecondType};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use chrono::{DateTime, Utc};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
 use rainstorm_planner::prepared::{ValueType, parse_boolean, parse_interval};
 
 use super::decode::{array_from_text, from_text, without_offset};

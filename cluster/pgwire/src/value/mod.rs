@@ -8,8 +8,8 @@ mod numeric;
 use std::fmt;
 
 use arrow::datatypes::{DataType, Field};
-use rainstorm_engine::postgres::label::{Label, LabelledType};
-use rainstorm_engine::postgres::time;
+use rainstorm_core::postgres::label::{Label, LabelledType};
+use rainstorm_core::postgres::time;
 use rainstorm_planner::prepared::{Value, ValueType};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::time::{ClockRef, SystemClock};
-use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::connector::{self, Connector, ConnectorContext, LeaseStore};
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::semantics::SemanticsVersion;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::{self, Connector, ConnectorContext, LeaseStore};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::record::{DesiredState, JobRecord, JobRecords};
 use rainstorm_jobs::{JobState, location};
 use rainstorm_planner::Planner;

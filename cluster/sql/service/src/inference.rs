@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
-use rainstorm_engine::connector::filesystem::feed::is_written_by_jobs;
-use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
-use rainstorm_engine::connector::filesystem::managed::Snapshot;
-use rainstorm_engine::connector::filesystem::size::estimated_rows;
-use rainstorm_engine::connector::inference::{TableCatalog, column_lookup};
-use rainstorm_engine::connector::upstream::{Listed, RemoteName, Upstream};
-use rainstorm_engine::connector::{Connector, ConnectorContext};
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
+use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
+use rainstorm_core::connector::upstream::{Listed, RemoteName, Upstream};
+use rainstorm_core::connector::{Connector, ConnectorContext};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::feed::is_written_by_jobs;
+use rainstorm_filesystem::infer::{InferredTable, InferredTables, infer};
+use rainstorm_filesystem::managed::Snapshot;
+use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
 use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::catalog::{ExternalCatalog, SharedSource};
@@ -87,13 +87,13 @@ pub(crate) fn upstream_of(
     context: &ConnectorContext,
 ) -> Result<Arc<dyn Upstream>> {
     let unknown = || Error::Invalid(format!("there is no connector '{}'", source.connector));
-    let connector = rainstorm_engine::connector::named(&source.connector).ok_or_else(unknown)?;
+    let connector = rainstorm_core::connector::named(&source.connector).ok_or_else(unknown)?;
     Ok(connector.upstream(&source.options, &source.id, context)?)
 }
 
 /// Returns the kind of catalog that a connector has.
 pub(crate) fn catalog_of(connector: &str) -> Result<&'static dyn TableCatalog> {
-    let found = rainstorm_engine::connector::named(connector).and_then(Connector::catalog);
+    let found = rainstorm_core::connector::named(connector).and_then(Connector::catalog);
     found.ok_or_else(|| Error::Invalid(format!("there is no catalog of type '{connector}'")))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::{ErrorKind, JobId};
+use rainstorm_core::{ErrorKind, JobId};
 use rainstorm_jobs::Failure;
 
 use crate::events::Stop;

@@ -5,9 +5,9 @@ use arrow::compute::{SortColumn, concat_batches, lexsort_to_indices, take_record
 use arrow::error::ArrowError;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use rainstorm_engine::batch::TARGET_BATCH_BYTES;
-use rainstorm_engine::batch::size::row_bytes;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::TARGET_BATCH_BYTES;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::{Error, Result};
 
 use crate::own_thread::on_own_thread;
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_planner::user::{Role, User};
 
 use crate::users::log::AccessLog;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_master::context::Context;
 use rainstorm_master::coordinator::Coordinator;
 use rainstorm_proto::membership::MemberStatus;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
 use rainstorm_base::time::{ClockRef, Instant};
-use rainstorm_engine::memory::generated::charging_to;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::memory::generated::charging_to;
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, TimedStep};
 use rainstorm_planner::session::Session;

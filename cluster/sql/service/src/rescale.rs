@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::ErrorKind;
+use rainstorm_core::ErrorKind;
 use rainstorm_jobs::{Failure, JobState, Message, PlannedGraph};
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::job::Job;

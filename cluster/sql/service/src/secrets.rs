@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::secret::{SecretKeys, SecretStore};
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::secret::{SecretKeys, SecretStore};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::statement::{CreateMode, SecretCommand};
 use rainstorm_proto::client::execute_event::Event;
 

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan};
-use rainstorm_engine::graph::{JobGraph, SourceSpec};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan};
+use rainstorm_core::graph::{JobGraph, SourceSpec};
+use rainstorm_filesystem::managed::Part;
 use rainstorm_jobs::{Manifest, StatePlace};
 use rainstorm_master::registry::job::Job;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};

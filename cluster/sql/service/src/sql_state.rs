@@ -1,6 +1,6 @@
 //! The SQLSTATE codes of errors, with the values that PostgreSQL gives them.
 
-use rainstorm_engine::ErrorKind;
+use rainstorm_core::ErrorKind;
 use rainstorm_planner::error::SqlErrorCode;
 
 pub const SUCCESS: &str = "00000";

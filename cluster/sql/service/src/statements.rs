@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, TimestampMs};
-use rainstorm_engine::{ErrorKind, JobId};
+use rainstorm_core::{ErrorKind, JobId};
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId};
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;

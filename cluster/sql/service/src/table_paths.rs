@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::overlap;
-use rainstorm_engine::connector::timeline::DIRECTORY;
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::DIRECTORY;
+use rainstorm_filesystem::overlap;
 use rainstorm_timeline::Opener;
 
 type Options = BTreeMap<String, String>;

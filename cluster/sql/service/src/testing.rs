@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::storage::Storage;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::storage::Storage;
 use rainstorm_master::context::Context;
 use rainstorm_membership::{Event, Health, Member, Membership};
 use rainstorm_net::dial::Caller;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rainstorm_engine::memory::{ProcessBudget, SpillDisk};
+use rainstorm_core::memory::{ProcessBudget, SpillDisk};
 
 use super::size;
 use crate::cli::config::{MEMORY_LIMIT_VARIABLE, SPILL_DIR_VARIABLE, SPILL_LIMIT_VARIABLE};

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::memory::default_process_limit;
+use rainstorm_core::memory::default_process_limit;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_node::Config;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Stdout};
@@ -242,7 +242,7 @@ fn spawn(
     if let Some(file) = &context.secrets_key_file {
         command.arg("--secrets-key-file").arg(file);
     }
-    let permissions = rainstorm_engine::permissions::Permissions::current();
+    let permissions = rainstorm_core::permissions::Permissions::current();
     command.args(permissions.python_functions.then_some("--python-functions"));
     command.args(permissions.python.into_iter().flat_map(|python| ["--python".into(), python]));
     command.args(permissions.webhook_hosts.iter().map(|host| format!("--webhook-hosts={host}")));

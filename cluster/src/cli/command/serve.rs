@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;

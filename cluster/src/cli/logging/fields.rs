@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 
 use super::stdout::write_stdout;
 use super::terminal_width;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use arrow::array::{Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use rainstorm_proto::client::{RowsStarted, SortColumn};
 use rainstorm_sql_service::Consolidator;
 
@@ -124,7 +124,7 @@ mod tests {
     use std::sync::Arc;
 
     use arrow::array::{ArrayRef, Int64Array};
-    use rainstorm_engine::time::Zone;
+    use rainstorm_core::time::Zone;
 
     use super::super::{Expanded, Format};
     use super::*;

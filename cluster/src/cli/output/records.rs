@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use unicode_width::UnicodeWidthStr;
 
 use super::values::Cells;

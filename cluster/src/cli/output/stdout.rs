@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 
 use crate::cli::error::CliError;
 

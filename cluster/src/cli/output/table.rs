@@ -6,7 +6,7 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use unicode_width::UnicodeWidthStr;
 
 use super::values::{Cells, usual_width};

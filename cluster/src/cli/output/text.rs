@@ -5,8 +5,8 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use rainstorm_engine::RowKind;
-use rainstorm_engine::format::{CsvStyle, write_csv};
+use rainstorm_core::RowKind;
+use rainstorm_formats::{CsvStyle, write_csv};
 
 use super::values::Cells;
 
@@ -57,7 +57,7 @@ fn flatten(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
 mod tests {
     use arrow::array::{Int64Array, TimestampMicrosecondArray, TimestampMillisecondArray};
 
-    use rainstorm_engine::format::json_text;
+    use rainstorm_formats::json_text;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, TimeUnit};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use rainstorm_engine::function::intervals_in_days;
+use rainstorm_functions::intervals_in_days;
 
 /// Converts duration columns (differences of timestamps) to intervals, so that both print alike.
 ///

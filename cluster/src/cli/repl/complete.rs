@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use rainstorm_planner::settings::Settings;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 

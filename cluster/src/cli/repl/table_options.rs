@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rainstorm_engine::connector::{self, AcceptedOption, Connector};
-use rainstorm_engine::format::message::MessageFormat;
-use rainstorm_engine::format::message_formats;
-use rainstorm_engine::option::OptionType;
+use rainstorm_core::connector::{self, AcceptedOption, Connector};
+use rainstorm_core::option::OptionType;
+use rainstorm_formats::message::MessageFormat;
+use rainstorm_formats::message_formats;
 
 /// Returns the `'key' = 'value'` pairs in a statement. One of its quotes may be unmatched.
 fn given(text: &str) -> BTreeMap<String, String> {

@@ -11,14 +11,12 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal, in_list};
 use futures::TryStreamExt as _;
-use rainstorm_engine::batch::views::compact;
-use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
-use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
-use rainstorm_engine::connector::filesystem::managed::{
-    Part, PartWriter, RowSource as _, Snapshot,
-};
-use rainstorm_engine::connector::{ConnectorContext, Read, TableOptions};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::views::compact;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Part, PartWriter, RowSource as _, Snapshot};
 use rainstorm_formats::adapt;
 
 use super::{TINY_ROWS, are_tiny, run};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch::TARGET_BATCH_ROWS;
-use rainstorm_engine::connector::filesystem::managed::Snapshot;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::Snapshot;
 
 use super::covers;
 use crate::keyed::{PinnedRows, Status};

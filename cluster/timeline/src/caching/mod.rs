@@ -21,10 +21,10 @@ use arrow::compute::filter_record_batch;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use rainstorm_base::sync::lock;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_engine::connector::timeline::Definition;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_filesystem::managed::{Part, Snapshot};
 
 pub use self::lookup::Probe;
 pub use self::overlay::with_uncommitted;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use futures::TryStreamExt as _;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_filesystem::managed::{Change, Part, Snapshot};
 
 use super::keys::{last_of_each_key, weights_of};
 use crate::keyed::KeySet;

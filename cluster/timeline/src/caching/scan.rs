@@ -7,14 +7,14 @@ use arrow::compute::and;
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use datafusion::physical_expr::utils::{Guarantee, LiteralGuarantee, conjunction};
-use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
-use rainstorm_engine::connector::filesystem::managed::{RowSource, Snapshot};
-use rainstorm_engine::connector::timeline::{Definition, ManagedScan};
-use rainstorm_engine::connector::{
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::connector::timeline::{Definition, ManagedScan};
+use rainstorm_core::connector::{
     ConnectorContext, Divisible, Read, Source, SourceRef, Split, SplitReader,
 };
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{RowSource, Snapshot};
 use tokio::sync::OnceCell;
 
 use super::overlay::Overlay;

@@ -15,12 +15,12 @@ use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, SimulatedClock};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot, net};
-use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads};
-use rainstorm_engine::connector::{ConnectorContext, Read, TableOptions};
-use rainstorm_engine::memory::Reservation;
-use rainstorm_engine::storage::Storage;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
+use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
+use rainstorm_core::memory::Reservation;
+use rainstorm_core::storage::Storage;
+use rainstorm_filesystem::managed::{Part, Snapshot, net};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot, net};
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Change, Part, Snapshot, net};
 
 use super::{TINY_ROWS, are_tiny, run, stored_bytes};
 use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 
 use super::segment::{Place, RowId, Segment, locate};
 use super::values::{hashes, is_equal, select};

@@ -1,7 +1,7 @@
 //! A set of keys, against which rows are matched.
 
 use arrow::array::{ArrayRef, RecordBatch};
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 
 use super::values::{hashes, is_equal, select};
 

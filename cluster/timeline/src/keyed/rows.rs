@@ -5,9 +5,9 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_empty_array};
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::time::Instant;
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::time::Instant;
 
 use super::index::{Index, has_values};
 use super::segment::{Place, RowId, Segment, gather, gather_rows, locate};

@@ -11,11 +11,11 @@ use arrow::array::{Array, ArrayRef, AsArray as _, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::interleave;
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch::record_batch;
-use rainstorm_engine::batch::size::held_bytes;
-use rainstorm_engine::batch::views::own;
-use rainstorm_engine::memory::{MemoryBudget, Reservation};
+use rainstorm_core::Result;
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::batch::views::own;
+use rainstorm_core::memory::{MemoryBudget, Reservation};
 
 use super::MEMORY_HOLDER;
 use super::values::failed;

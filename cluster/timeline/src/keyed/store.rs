@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::memory::{MemoryBudget, ProcessBudget};
-use rainstorm_engine::time::Instant;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::{MemoryBudget, ProcessBudget};
+use rainstorm_core::time::Instant;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::CHANGELOG_MODE;
-use rainstorm_engine::connector::timeline::{DIRECTORY, Definition};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::CHANGELOG_MODE;
+use rainstorm_core::connector::timeline::{DIRECTORY, Definition};
 
 /// The values of `id` and `text`.
 pub(crate) type Row = (Option<i64>, Option<String>);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Float64Array, Int64Array, ListArray, RecordBatch, StringViewArray};
 use arrow::datatypes::Float64Type;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::time::Instant;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::time::Instant;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

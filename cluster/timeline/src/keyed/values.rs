@@ -9,12 +9,12 @@ use arrow::array::{
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
-use rainstorm_engine::batch::columns::normalise;
-use rainstorm_engine::batch::record_batch;
-use rainstorm_engine::function::holds_floats;
-use rainstorm_engine::hash::hash_columns;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::{Error, Result};
 use rainstorm_formats::adapt_fields;
+use rainstorm_functions::holds_floats;
 
 /// Returns some columns of a batch.
 pub(crate) fn select(rows: &RecordBatch, columns: &[usize]) -> Vec<ArrayRef> {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
-use rainstorm_engine::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use rainstorm_engine::memory::{MemoryBudget, Reservation};
-use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
 
 use super::MEMORY_HOLDER;
 use super::index::{ENTRY_BYTES, Index, entries_of};

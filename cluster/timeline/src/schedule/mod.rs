@@ -15,8 +15,8 @@ mod ticks;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::time::TimestampMs;
 
 pub(crate) use self::spans::Span;
 use self::spans::Spans;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
 
 /// An interval of timestamps, both ends included, in which a relation is exact and does not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
 
 use super::{Effect, Now, Outcome, RelationId, Schedule, ViewShape};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
 
 use super::{Effect, Now, Outcome, RelationId, Schedule, Span, View};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
 use rand::RngExt as _;
 
 use super::model::{Kind, Rows};

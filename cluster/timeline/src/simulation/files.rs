@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::managed::{Files, Snapshot};
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_filesystem::managed::{Files, Snapshot};
 use rand::RngExt as _;
 
 use super::model::{Kind, Rows};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray as _, Int8Array, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_filesystem::managed::Part;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

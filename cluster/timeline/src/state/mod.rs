@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::filesystem::managed::{Change, Part};
-use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_filesystem::managed::{Change, Part};
 
 use self::record::{Entry, Record, Stored, Summary};
 use self::relation::{Relation, Run};

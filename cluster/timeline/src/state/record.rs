@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::managed::{Change, Files, Part};
-use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_filesystem::managed::{Change, Files, Part};
 use serde::{Deserialize, Serialize};
 
 /// One group commit.

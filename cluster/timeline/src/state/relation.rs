@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::managed::{Change, Files, Part, Snapshot};
-use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_filesystem::managed::{Change, Files, Part, Snapshot};
 use tokio::sync::{Mutex, RwLock, watch};
 
 use super::record::{Entry, Stored};

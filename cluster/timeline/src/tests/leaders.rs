@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use futures::future::try_join_all;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::{Reply, Request, Snapshot};
-use rainstorm_engine::connector::maintenance::Maintenance;
-use rainstorm_engine::connector::timeline::Following;
-use rainstorm_engine::connector::{self, ConnectorContext};
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::time::SystemClock;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::connector::timeline::Following;
+use rainstorm_core::connector::{self, ConnectorContext};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SystemClock;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Reply, Request, Snapshot};
 use tokio::task::coop::unconstrained;
 
 use super::store::{Fault, FaultyStore};

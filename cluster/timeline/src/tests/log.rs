@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::time::{ClockRef, SystemClock};
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::time::{ClockRef, SystemClock};
 use tokio::task::yield_now;
 
 use super::store::{Fault, FaultyStore};
@@ -25,7 +25,7 @@ fn record_path(number: u64) -> Path {
 }
 
 impl Writer {
-    async fn open(store: &Arc<FaultyStore>, term: u64) -> rainstorm_engine::Result<Self> {
+    async fn open(store: &Arc<FaultyStore>, term: u64) -> rainstorm_core::Result<Self> {
         let clock: ClockRef = Arc::new(SystemClock);
         let log = Log::new(&store.as_dyn(), &clock);
         Ok(Self { summary: log.open(term).await?.0, log })

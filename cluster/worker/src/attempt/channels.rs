@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::task::{ChannelId, Sender};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::worker::ExchangeHeader;
+use rainstorm_runtime::task::{ChannelId, Sender};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 

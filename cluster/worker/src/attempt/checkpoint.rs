@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use rainstorm_engine::connector::SplitState;
-use rainstorm_engine::state::{StateKind, StateTables};
-use rainstorm_engine::{Epoch, ErrorKind, OperatorId, Result};
+use rainstorm_core::connector::SplitState;
+use rainstorm_core::{Epoch, ErrorKind, OperatorId, Result};
 use rainstorm_proto::master::{
     Committable, Progress, SinkCommittables, SnapshotReport, SourceSplits,
 };
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
+use rainstorm_runtime::state::{StateKind, StateTables};
 
 use super::reporter::failed_report;
 use super::{Attempt, Shared};

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use object_store::path::Path;
-use rainstorm_engine::connector::{Split, SplitState};
-use rainstorm_engine::graph::{JobGraph, SinkTarget};
-use rainstorm_engine::hash::key_groups_of;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::state::StateSpool;
-use rainstorm_engine::state::file::Selection;
-use rainstorm_engine::task::{
+use rainstorm_core::connector::{Split, SplitState};
+use rainstorm_core::graph::{JobGraph, SinkTarget};
+use rainstorm_core::hash::key_groups_of;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Error, JobId, Result, StageId};
+use rainstorm_jobs::codec::decode_graph;
+use rainstorm_proto::worker as proto;
+use rainstorm_runtime::state::StateSpool;
+use rainstorm_runtime::state::file::Selection;
+use rainstorm_runtime::task::{
     ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskChannels, TaskCommand, TaskId,
     TaskMetrics, share_splits, wire_groups,
 };
-use rainstorm_engine::{Error, JobId, Result, StageId};
-use rainstorm_jobs::codec::decode_graph;
-use rainstorm_proto::worker as proto;
 use tokio::sync::mpsc;
 
 use crate::config::WorkerConfig;
@@ -277,7 +277,7 @@ impl Results {
         &mut self,
         graph: &JobGraph,
         task: TaskId,
-    ) -> Option<Box<dyn rainstorm_engine::task::ClientSink>> {
+    ) -> Option<Box<dyn rainstorm_runtime::task::ClientSink>> {
         let sink = graph.stage(task.stage).sink.as_ref()?;
         if !matches!(sink.target, SinkTarget::Client) {
             return None;

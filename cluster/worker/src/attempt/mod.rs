@@ -26,16 +26,16 @@ use std::time::Duration;
 use futures::FutureExt;
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::task::{
-    self, ChannelId, LocalSources, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
-};
-use rainstorm_engine::{Epoch, Error};
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Epoch, Error};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as proto;
+use rainstorm_runtime::task::{
+    self, ChannelId, LocalSources, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
+};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;

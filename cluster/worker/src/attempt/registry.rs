@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::{JobId, Result};
+use rainstorm_core::{JobId, Result};
 use tonic::Status;
 
 use super::Attempt;

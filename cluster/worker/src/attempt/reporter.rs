@@ -5,12 +5,12 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::task::{TaskEvent, TaskId};
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_proto::master::report_request::Report;
 use rainstorm_proto::master::{
     FailedReport, FailureKind, FinishedReport, ReportRequest, SatisfiedReport, SnapshotReport,
 };
+use rainstorm_runtime::task::{TaskEvent, TaskId};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};

@@ -1,6 +1,6 @@
 //! The tracing span that attributes log lines to a task.
 
-use rainstorm_engine::graph::Stage;
+use rainstorm_core::graph::Stage;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use tracing::Span;
 

@@ -12,9 +12,10 @@ use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamDecoder;
 use arrow::ipc::writer::StreamEncoder;
 use bytes::Bytes;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::graph::ChangelogMode;
-use rainstorm_engine::{Error, Result, views};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::views;
+use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::{Error, Result};
 use rainstorm_jobs::codec::{check_size, encode_streams};
 
 /// The name of the column that carries weights.

@@ -18,7 +18,7 @@ pub(crate) use peers::{Peer, Peers};
 
 use std::io;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_proto::worker as proto;
 
 /// The smallest credit of a channel, in bytes. The last frame may exceed it.

@@ -9,8 +9,8 @@ use arrow::array::{
 use arrow::buffer::Buffer;
 use arrow::datatypes::{Int32Type, Schema, SchemaRef};
 use arrow::ipc::reader::StreamReader;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::ChangelogMode;
 
 use super::*;
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::{Committable, SplitState};
-use rainstorm_engine::graph::{JobGraph, SinkTarget};
-use rainstorm_engine::memory::Reservation;
-use rainstorm_engine::state::{Counts, SpilledDelta, StateKind, StateTables, TaskSnapshot};
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Epoch, OperatorId};
+use rainstorm_core::connector::{Committable, SplitState};
+use rainstorm_core::graph::{JobGraph, SinkTarget};
+use rainstorm_core::memory::Reservation;
+use rainstorm_core::{Epoch, OperatorId};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::monitor::SourceCounts;
+use rainstorm_runtime::state::{Counts, SpilledDelta, StateKind, StateTables, TaskSnapshot};
+use rainstorm_runtime::task::TaskId;
 
 use crate::progress::{counts_of_job, source_counts};
 
@@ -210,8 +210,8 @@ impl Pending {
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::StageId;
-    use rainstorm_engine::graph::{ChangelogMode, JobSettings, SinkSpec, SinkTarget, Stage};
+    use rainstorm_core::StageId;
+    use rainstorm_core::graph::{ChangelogMode, JobSettings, SinkSpec, SinkTarget, Stage};
 
     use super::*;
 
@@ -355,7 +355,7 @@ mod tests {
     #[test]
     fn each_delta_is_handed_in_once_also_that_of_a_skipped_checkpoint() {
         let snapshot = |name: &str| {
-            let table = |kind| rainstorm_engine::state::StateTable {
+            let table = |kind| rainstorm_runtime::state::StateTable {
                 name: name.into(),
                 version: 1,
                 kind,

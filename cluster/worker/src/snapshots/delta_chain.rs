@@ -6,11 +6,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use rainstorm_engine::state::file::Selection;
-use rainstorm_engine::state::{Merger, SpilledDelta, StateKind, StateTables, gather};
-use rainstorm_engine::{OperatorId, Result};
+use rainstorm_core::{OperatorId, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
+use rainstorm_runtime::state::file::Selection;
+use rainstorm_runtime::state::{Merger, SpilledDelta, StateKind, StateTables, gather};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::snapshots::state_files::{
@@ -266,9 +266,9 @@ mod tests {
 
     use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt64Array};
     use arrow::datatypes::UInt64Type;
-    use rainstorm_engine::OperatorId;
-    use rainstorm_engine::state::StateTable;
+    use rainstorm_core::OperatorId;
     use rainstorm_jobs::testing::{LossyStore, WriteOutcome};
+    use rainstorm_runtime::state::StateTable;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 

@@ -8,12 +8,12 @@ use futures::stream::{self, Stream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use rainstorm_base::threads::spawn_blocking;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::state::file::{self, Selection};
-use rainstorm_engine::state::{Merger, StateSpool, StateTables};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
+use rainstorm_runtime::state::file::{self, Selection};
+use rainstorm_runtime::state::{Merger, StateSpool, StateTables};
 
 /// The approximate in-memory size of the rows of one file, in bytes.
 pub(crate) const PART_BYTES: usize = 16 << 20;

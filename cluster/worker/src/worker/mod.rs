@@ -7,7 +7,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use rainstorm_engine::{JobId, Result};
+use rainstorm_core::{JobId, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::link::Duplex;
 use rainstorm_proto::monitor::TaskMeasures;

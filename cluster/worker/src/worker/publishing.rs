@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_engine::connector::outbox::{Checkpoint, Publication, Publisher, TableCommit};
-use rainstorm_engine::connector::{self, Committable, SinkRef};
-use rainstorm_engine::{Epoch, Error, ErrorKind, Generation, JobId, Result};
+use rainstorm_core::connector::outbox::{Checkpoint, Publication, Publisher, TableCommit};
+use rainstorm_core::connector::{self, Committable, SinkRef};
+use rainstorm_core::{Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::decode_sink;
 use rainstorm_proto::worker::{PublishReply, PublishRequest, outbox_server};

@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use rainstorm_engine::connector::timeline::Timestamp;
-use rainstorm_engine::{Epoch, Error, ErrorKind};
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::worker as proto;
 use rainstorm_proto::worker::worker_server;

@@ -22,10 +22,10 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult,
 };
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::graph::*;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::*;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{OperatorId, StageId};
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
@@ -386,7 +386,7 @@ fn counts(aggregates: usize) -> JobGraph {
 async fn splits(graph: &JobGraph) -> Vec<proto::TaskSplits> {
     let source = graph.stages[0].source.as_ref().unwrap();
     let connectors = ConnectorContext { storage: Storage::default(), clock: Arc::new(SystemClock) };
-    let source = rainstorm_engine::connector::source(source, &connectors).unwrap();
+    let source = rainstorm_core::connector::source(source, &connectors).unwrap();
     let splits = source.splits(2).await.unwrap().into_iter().map(|split| proto::SplitState {
         id: split.id,
         position: split.position,

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use libtest_mimic::{Failed, Trial};
-use rainstorm_engine::time::{ClockRef, SystemClock};
+use rainstorm_core::time::{ClockRef, SystemClock};
 use rainstorm_planner::Planner;
 
 use self::markdown::Page;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use libtest_mimic::Failed;
-use rainstorm_engine::connector::{self, SINK_OPTIONS, SOURCE_OPTIONS};
-use rainstorm_engine::format::message_formats;
-use rainstorm_engine::option::{MetadataColumn, OptionSpec, OptionType};
+use rainstorm_core::connector::{self, SINK_OPTIONS, SOURCE_OPTIONS};
+use rainstorm_core::option::{MetadataColumn, OptionSpec, OptionType};
+use rainstorm_formats::message_formats;
 use rainstorm_planner::types::type_sql;
 
 use super::check_generated;

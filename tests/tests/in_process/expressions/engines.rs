@@ -10,17 +10,17 @@ use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
 use async_trait::async_trait;
 use futures::TryStreamExt;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::batch_query;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::semantics::Dialect;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::task::ClientSink;
-use rainstorm_engine::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_runtime::batch_query;
+use rainstorm_runtime::task::ClientSink;
 use tokio::runtime::Runtime;
 
 use crate::plans::attempt::{Attempt, Checkpoint};
@@ -141,7 +141,7 @@ struct Client(Arc<Mutex<Vec<RecordBatch>>>);
 
 #[async_trait]
 impl ClientSink for Client {
-    async fn send(&mut self, batch: Batch) -> rainstorm_engine::Result<()> {
+    async fn send(&mut self, batch: Batch) -> rainstorm_core::Result<()> {
         self.0.lock().expect("a lock").push(batch.rows().clone());
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 
 use super::expression::{Expression, Node, Value};
 use crate::plans::random::Random;

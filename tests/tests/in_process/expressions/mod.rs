@@ -12,7 +12,7 @@ mod grammar;
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 
 use self::engines::Engines;
 use self::expression::Expression;

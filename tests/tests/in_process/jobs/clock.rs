@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use async_trait::async_trait;
 use rainstorm_cluster::node::{self, Node};
-use rainstorm_engine::time::{Clock, Instant, SystemClock, TimestampMs};
+use rainstorm_core::time::{Clock, Instant, SystemClock, TimestampMs};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::{ExecuteRequest, Progress, Restore};
 
 use super::testbed::{Answer, Testbed, script, with};

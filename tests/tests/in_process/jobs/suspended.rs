@@ -6,7 +6,7 @@ use std::time::Duration;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_cluster::fs::RemoteStore;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::{CancelJobRequest, ExecuteRequest, Job, ListJobsRequest};
 
 use super::testbed::{Testbed, numbers, script, with};

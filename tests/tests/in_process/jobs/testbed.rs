@@ -9,7 +9,7 @@ use arrow::datatypes::Int64Type;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::pretty::pretty_format_batches;
 use rainstorm_cluster::node::{Config, Node};
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, ListJobsRequest, Progress, RowsStarted};

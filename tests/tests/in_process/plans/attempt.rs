@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::{self, ConnectorContext, SplitState};
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::{MemoryBudget, SpillDisk};
-use rainstorm_engine::state::{Merger, StateKind, StateTable, StateTables, TaskSnapshot};
-use rainstorm_engine::task::{self, ClientSink, Task, TaskCommand, TaskEvent, TaskId, TaskSplits};
-use rainstorm_engine::{Epoch, Error, Generation, JobId, OperatorId, Result};
+use rainstorm_core::connector::{self, ConnectorContext, SplitState};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::memory::{MemoryBudget, SpillDisk};
+use rainstorm_core::{Epoch, Error, Generation, JobId, OperatorId, Result};
+use rainstorm_runtime::state::{Merger, StateKind, StateTable, StateTables, TaskSnapshot};
+use rainstorm_runtime::task::{self, ClientSink, Task, TaskCommand, TaskEvent, TaskId, TaskSplits};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The state that a job resumes from.
@@ -47,7 +47,7 @@ impl Attempt {
             let task = Task {
                 job: JobId::new("test"),
                 generation: Generation(1),
-                attempt: rainstorm_engine::Attempt(1),
+                attempt: rainstorm_core::Attempt(1),
                 id,
                 graph: Arc::clone(graph),
                 inputs: channels.inputs,

@@ -11,17 +11,18 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Int64Type, TimeUnit, TimestampMicrosecondType};
 use async_trait::async_trait;
 use futures::TryStreamExt;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::task::ClientSink;
-use rainstorm_engine::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
-use rainstorm_engine::{Epoch, batch_query};
+use rainstorm_core::Epoch;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_runtime::batch_query;
+use rainstorm_runtime::task::ClientSink;
 
 use super::attempt::{Attempt, Checkpoint};
 use super::table::OPEN_MS;
@@ -133,7 +134,7 @@ fn attempt<T>(
     from: Checkpoint,
     second: u64,
     emitted: &Arc<Mutex<Emitted>>,
-    script: impl AsyncFnOnce(&mut Attempt, &ClockRef) -> rainstorm_engine::Result<T>,
+    script: impl AsyncFnOnce(&mut Attempt, &ClockRef) -> rainstorm_core::Result<T>,
 ) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let clock = Arc::new(QuietClock::new(START_MS + second as i64 * 1000));
@@ -164,7 +165,7 @@ struct Client {
 
 #[async_trait]
 impl ClientSink for Client {
-    async fn send(&mut self, batch: Batch) -> rainstorm_engine::Result<()> {
+    async fn send(&mut self, batch: Batch) -> rainstorm_core::Result<()> {
         let mut emitted = self.emitted.lock().unwrap_or_else(PoisonError::into_inner);
         let before = self.clock.shown_ms() < START_MS + OPEN_MS;
         let Emitted { before_end, at_end } = &mut *emitted;

@@ -1,6 +1,6 @@
 //! Regression queries, each with its expected output before and at the end of input.
 
-use rainstorm_engine::graph::OperatorSpec;
+use rainstorm_core::graph::OperatorSpec;
 
 use super::engine::{Changes, Emitted, plan, run};
 use super::on_thread;

@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::task::{ClientSink, run_local_to};
-use rainstorm_engine::time::{Clock, ClockRef, QuietClock, TimestampMs};
-use rainstorm_engine::{JobId, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, ClockRef, QuietClock, TimestampMs};
+use rainstorm_core::{JobId, Result};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_runtime::task::{ClientSink, run_local_to};
 
 /// The time at which the first row arrives. A ten-second window ends 3,995 ms later, between two
 /// ticks.

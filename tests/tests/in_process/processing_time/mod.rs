@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::array::AsArray;
 use arrow::datatypes::{Int64Type, TimestampMillisecondType};
 use job::{START_MS, run};
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::time::TimestampMs;
 
 const SOURCE: &str = include_str!("../../../../sql-examples/nexmark/source.sql");
 const Q12: &str = include_str!("../../../../sql-examples/nexmark/q12.sql");
@@ -33,7 +33,7 @@ fn paced_source() -> String {
 async fn bidders(events: u64) -> Vec<i64> {
     let query = format!("{SOURCE}\nSELECT bidder FROM bid;");
     let bids = run(&query, events, 1, TimestampMs::MAX).await;
-    let column = |batch: &rainstorm_engine::batch::Batch| {
+    let column = |batch: &rainstorm_core::batch::Batch| {
         batch.column(0).as_primitive::<Int64Type>().values().to_vec()
     };
     bids.iter().flat_map(|(_, batch)| column(batch)).collect()

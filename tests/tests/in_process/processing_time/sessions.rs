@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use arrow::array::AsArray;
 use arrow::datatypes::{Int64Type, TimestampMillisecondType};
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::time::TimestampMs;
 
 use super::job::{START_MS, run};
 use super::{bidders, paced_source, time_of_bid};

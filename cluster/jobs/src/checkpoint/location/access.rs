@@ -3,8 +3,8 @@
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_engine::storage::s3::{Options, QUALIFIER, Service, shown};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::storage::s3::{Options, QUALIFIER, Service, shown};
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::json;

@@ -14,8 +14,8 @@ use object_store::{
     ObjectStore, ObjectStoreExt as _, PutMultipartOptions, PutOptions, PutPayload, PutResult,
     RenameOptions, Result,
 };
-use rainstorm_engine::ErrorKind;
-use rainstorm_engine::storage::Storage;
+use rainstorm_core::ErrorKind;
+use rainstorm_core::storage::Storage;
 
 use super::access::{self, is_in_cloud};
 

@@ -22,9 +22,9 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::storage::s3::{self, Options, shown};
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::storage::s3::{self, Options, shown};
+use rainstorm_core::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 
 use self::access::is_in_cloud;

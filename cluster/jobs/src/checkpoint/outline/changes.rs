@@ -4,7 +4,7 @@
 //! lost, missing or misread, or if a retraction would differ from the row that was written before
 //! the checkpoint.
 
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::wording::with_sql_types;
 
 use super::{Outline, Part, Role, StoredColumn, Updates};
 use crate::checkpoint::manifest::Manifest;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::JobGraph;
 
 use super::{Outline, Part};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};

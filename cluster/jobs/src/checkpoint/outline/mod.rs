@@ -9,13 +9,13 @@ mod tests;
 use std::collections::BTreeSet;
 
 use datafusion::physical_expr::expressions::Column;
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::{
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{
     ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkRequest,
     SinkTarget, Term, canonical_type, hash_of, lineages, structural_ids,
 };
-use rainstorm_engine::migration::release_0_1_0;
-use rainstorm_engine::wording::expression_sql;
+use rainstorm_core::wording::expression_sql;
+use rainstorm_runtime::migration::release_0_1_0;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::changes::{Start, incompatible_changes, reinterpreted, shared_table};

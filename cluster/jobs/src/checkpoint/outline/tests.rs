@@ -55,7 +55,7 @@ fn changes_from(before: &str, after: &str, start: Start) -> String {
         sinks: BTreeMap::new(),
         tables: BTreeMap::new(),
         query: Some(serde_json::from_str(&outline).unwrap()),
-        semantics: rainstorm_engine::semantics::Semantics::default(),
+        semantics: rainstorm_core::semantics::Semantics::default(),
         choices: crate::PlanChoices::new(),
     };
     let graph = with_stored_ids(&plan(after, 3), &manifest);

@@ -21,7 +21,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, Update
 use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::timeline::timeline_start;
-use rainstorm_engine::{Attempt, Epoch, Error, Result};
+use rainstorm_core::{Attempt, Epoch, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -41,7 +41,7 @@ fn manifest(generation: u64, epoch: u64) -> Manifest {
         sinks: BTreeMap::new(),
         tables: BTreeMap::new(),
         query: None,
-        semantics: rainstorm_engine::semantics::Semantics::default(),
+        semantics: rainstorm_core::semantics::Semantics::default(),
         choices: crate::PlanChoices::new(),
     }
 }

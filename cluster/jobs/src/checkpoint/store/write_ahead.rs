@@ -1,7 +1,7 @@
 //! Copies checkpoints that the timeline has committed. It is the write-ahead log of a view's store.
 
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Error, Result};
 
 use super::{CheckpointStore, HeldHead, MANIFEST, with_checkpoint};
 use crate::checkpoint::manifest::Manifest;

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::outbox::TableCommitter;
-use rainstorm_engine::connector::{CommitId, Committable};
-use rainstorm_engine::graph::SinkSpec;
-use rainstorm_engine::{Error, ErrorKind, JobId, OperatorId, Result};
+use rainstorm_core::connector::outbox::TableCommitter;
+use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::graph::SinkSpec;
+use rainstorm_core::{Error, ErrorKind, JobId, OperatorId, Result};
 use rainstorm_jobs::codec::encode_sink;
 use rainstorm_jobs::{CheckpointRef, Failure};
 use rainstorm_proto::worker::PublishRequest;

@@ -11,12 +11,12 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use rainstorm_base::backoff::Backoff;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::connector::outbox::{
+use rainstorm_core::connector::outbox::{
     Checkpoint, HEARTBEAT_INTERVAL, Outbox, Ownership, Publication, Staging,
 };
-use rainstorm_engine::connector::{self, CommitId, Committable, ConnectorContext, SinkRef};
-use rainstorm_engine::graph::{JobGraph, SinkSpec};
-use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, Result};
+use rainstorm_core::connector::{self, CommitId, Committable, ConnectorContext, SinkRef};
+use rainstorm_core::graph::{JobGraph, SinkSpec};
+use rainstorm_core::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, Result};
 use rainstorm_jobs::codec::encode_sink;
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, Head, Manifest, WorkerId};
 use rainstorm_proto::worker::PublishRequest;

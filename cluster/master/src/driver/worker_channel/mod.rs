@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
+use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::worker as wire;

@@ -1,6 +1,6 @@
 //! Tests of the commands and rows that pass through a worker channel.
 
-use rainstorm_engine::{Epoch, JobId};
+use rainstorm_core::{Epoch, JobId};
 use rainstorm_net::deadline::with_deadlines;
 use tonic::transport::Channel;
 

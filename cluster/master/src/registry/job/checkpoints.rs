@@ -1,7 +1,7 @@
 //! The recent checkpoints of a job.
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::Epoch;
+use rainstorm_core::Epoch;
 use rainstorm_jobs::WorkerId;
 use rainstorm_proto::client;
 use rainstorm_proto::master::SnapshotReport;

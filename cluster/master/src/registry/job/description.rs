@@ -1,7 +1,7 @@
 //! Describes a job for clients and system tables.
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::graph::Partitioning;
+use rainstorm_core::graph::Partitioning;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_proto::client;
 

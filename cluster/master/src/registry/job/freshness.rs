@@ -1,7 +1,7 @@
 //! How current the tables are that a job writes.
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::Epoch;
+use rainstorm_core::Epoch;
 use rainstorm_timeline::Timestamp;
 use tokio::sync::watch;
 

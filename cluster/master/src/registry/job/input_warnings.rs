@@ -1,7 +1,7 @@
 //! Collects the warnings that the master and the workers have about the input of a job.
 
 use rainstorm_base::log_target::EVENTS;
-use rainstorm_engine::format::notes::Note;
+use rainstorm_formats::notes::Note;
 use rainstorm_proto::master::InputNote;
 use rainstorm_proto::master::input_note::Text;
 

@@ -12,13 +12,13 @@ use std::sync::{Mutex, MutexGuard};
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Instant, TimestampMs};
-use rainstorm_engine::format::notes::InputNotes;
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::{Attempt, Error, ErrorKind, Generation, JobId, Result};
+use rainstorm_core::{Attempt, Error, ErrorKind, Generation, JobId, Result};
+use rainstorm_formats::notes::InputNotes;
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
 use rainstorm_proto::master::Progress;
 use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
+use rainstorm_runtime::state::Counts;
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::freshness::Freshness;

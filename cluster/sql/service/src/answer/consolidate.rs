@@ -10,8 +10,8 @@ use arrow::compute::{
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
-use rainstorm_engine::batch::size::held_bytes;
-use rainstorm_engine::batch::views::compact;
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::batch::views::compact;
 use rainstorm_proto::client::RowsStarted;
 
 /// The number of changes below which retracted rows are not worth dropping.

@@ -7,9 +7,9 @@ use arrow::array::{AsArray as _, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamReader;
-use rainstorm_engine::batch::TARGET_BATCH_ROWS;
-use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
-use rainstorm_engine::{Error, Result, spawn_blocking};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT};
+use rainstorm_core::{Error, Result, spawn_blocking};
 use rainstorm_proto::client::{Rows, RowsStarted};
 use tokio::runtime::Handle;
 

@@ -1,7 +1,7 @@
 //! Turns the events of `Client.Execute` into those of `Statements.Run`.
 
 use futures::{Stream, StreamExt as _};
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_jobs::codec::encode_streams;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Rows, RowsFinished, RowsStarted};

@@ -10,10 +10,8 @@ use futures::stream::{self, BoxStream};
 use rainstorm_base::backoff::Backoff;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::connector::filesystem::managed::{
-    Part, Reply, Request, TimelineClient, TimelineLink,
-};
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, ErrorKind, Result};
+use rainstorm_filesystem::managed::{Part, Reply, Request, TimelineClient, TimelineLink};
 use rainstorm_jobs::Failure;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::failure::describe_failure;

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::http::{
+use rainstorm_builtin::http::{
     Append, Keys, LogSettings, Outcome, Requests, Space, StoredLog, log_definition,
 };
+use rainstorm_core::Result;
+use rainstorm_core::connector::ConnectorContext;
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::{Access, Definition, Opener, Timeline, Timestamp, Write};
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};

@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::http::{
+use rainstorm_builtin::http::{
     Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, read_body,
 };
-use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::Needs;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::http::{Append, LogSettings, Outcome};
-use rainstorm_engine::{Error, Result};
+use rainstorm_builtin::http::{Append, LogSettings, Outcome};
+use rainstorm_core::{Error, Result};
 use rainstorm_timeline::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 

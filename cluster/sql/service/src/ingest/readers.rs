@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::http::offset_in_log;
-use rainstorm_engine::connector::{ConnectorContext, JobPositions, PositionStore};
+use rainstorm_builtin::http::offset_in_log;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{ConnectorContext, JobPositions, PositionStore};
 use rainstorm_jobs::Manifest;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_timeline::{Checkpoint, Timeline};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::ErrorKind;
-use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_core::ErrorKind;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_planner::script::Step;

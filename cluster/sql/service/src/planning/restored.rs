@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::format::Format;
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::Error;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};

@@ -1,7 +1,7 @@
 //! The settings that a session has only for the time of one script.
 
-use rainstorm_engine::ErrorKind;
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::ErrorKind;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_jobs::Failure;
 use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::TimelineUse;

@@ -1,8 +1,8 @@
 //! Completes the plan of a submitted script that is the job of a view or a sink.
 
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::timeline::ManagedSink;
-use rainstorm_engine::graph::SinkTarget;
+use rainstorm_core::Error;
+use rainstorm_core::connector::timeline::ManagedSink;
+use rainstorm_core::graph::SinkTarget;
 use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::script::{Step, TimedStep};
 use rainstorm_planner::session::Session;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::maintenance::Maintenance;
-use rainstorm_engine::secret::SecretKeys;
+use rainstorm_core::Error;
+use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
 use rainstorm_planner::catalog::{Change, Difference, Namespace};
@@ -102,7 +102,7 @@ impl Scripts {
                      with a password, as with `rainstorm sql` or psql",
                 ));
             }
-            Box::pin(rainstorm_engine::python::check(function, &self.node.connectors)).await?;
+            Box::pin(rainstorm_runtime::python::check(function, &self.node.connectors)).await?;
         }
         Ok(())
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
-use rainstorm_engine::connector::{Connector, named};
-use rainstorm_engine::{Epoch, Error, ErrorKind};
+use rainstorm_core::connector::{Connector, named};
+use rainstorm_core::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 use rainstorm_planner::script::CreatedTable;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use rainstorm_engine::{JobId, Result};
+use rainstorm_core::{JobId, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_proto::client::Job;
 use rainstorm_sdfs::using_reserve;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use arrow::ipc::reader::StreamReader;
 use futures::FutureExt as _;
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::export::{Export, ExportSpec};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::Error;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::time::Zone;
+use rainstorm_filesystem::export::{Export, ExportSpec};
 use rainstorm_planner::script::Step;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Rows};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_core::Error;
+use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::user::{TokenAction, UserCommand};

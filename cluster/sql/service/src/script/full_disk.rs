@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_core::connector::maintenance::{Maintenance, Outcome};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::{Error, ErrorKind};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::execute_event::Event;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 

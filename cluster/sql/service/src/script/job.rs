@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::script::JobPlan;
 use rainstorm_proto::client::execute_event::Event;

@@ -1,7 +1,7 @@
 //! Decides where a script keeps its checkpoints.
 
 use object_store::path::Path;
-use rainstorm_engine::storage::s3::Options;
+use rainstorm_core::storage::s3::Options;
 use rainstorm_jobs::location::{Locations, Start, steps_in_sdfs};
 use rainstorm_proto::client::execute_event::Event;
 

@@ -8,11 +8,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::filesystem::feed::is_following;
-use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
-use rainstorm_engine::connector::timeline::{Definition, ManagedScan};
-use rainstorm_engine::graph::{JobGraph, OperatorNode, OperatorSpec, SourceSpec};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::timeline::{Definition, ManagedScan};
+use rainstorm_core::graph::{JobGraph, OperatorNode, OperatorSpec, SourceSpec};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::feed::is_following;
+use rainstorm_filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::script::{Step, ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;

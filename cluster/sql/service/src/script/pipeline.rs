@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use futures::FutureExt as _;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_planner::script::PipelineStep;
 use rainstorm_proto::client::execute_event::Event;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::{ScriptRun, Scripts};

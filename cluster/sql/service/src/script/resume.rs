@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_base::backoff::Backoff;
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rainstorm_engine::graph::{JobGraph, Node};
-use rainstorm_engine::{Error, JobId, OperatorId};
+use rainstorm_core::graph::{JobGraph, Node};
+use rainstorm_core::{Error, JobId, OperatorId};
 use rainstorm_jobs::{CheckpointStore, JobConfig, restore};
 use rainstorm_master::driver::JobRun;
 use rainstorm_master::driver::attempts::LastAttempt;

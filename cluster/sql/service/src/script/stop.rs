@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_jobs::{JobState, Message};
 use rainstorm_master::registry::job::Job;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use rainstorm_engine::Error;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::Error;
+use rainstorm_core::time::Zone;
 use rainstorm_planner::script::{Subscription, SubscriptionOptions};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::Access;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
-use rainstorm_engine::graph::SinkSpec;
+use rainstorm_core::Error;
+use rainstorm_core::connector::maintenance::{Maintenance, Outcome};
+use rainstorm_core::graph::SinkSpec;
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::LockMode;

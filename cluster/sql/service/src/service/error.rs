@@ -1,7 +1,7 @@
 //! The error of a statement, in the parts that SQL clients show.
 
 use arrow::error::ArrowError;
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::Failed;

@@ -8,7 +8,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field};
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};

@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutResult, UpdateVersion};
 use rainstorm_base::sync::lock;
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_planner::catalog::{Catalog, Change};
 use rainstorm_planner::error::SqlErrors;

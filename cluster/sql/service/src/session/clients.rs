@@ -11,7 +11,7 @@ use lru::LruCache;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, TimestampMs};
-use rainstorm_engine::hash::hash_bytes;
+use rainstorm_core::hash::hash_bytes;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use tokio_util::sync::CancellationToken;

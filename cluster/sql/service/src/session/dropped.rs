@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
-use rainstorm_engine::connector::http;
-use rainstorm_engine::{Error, Result};
+use rainstorm_builtin::http;
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::catalog::{Catalog, Change, Materialization, Namespace, Relation};
 use rainstorm_sdfs::using_reserve;
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use lru::LruCache;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::settings::Settings;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use chrono::DateTime;
-use rainstorm_engine::Error;
-use rainstorm_engine::graph::Stage;
+use rainstorm_core::Error;
+use rainstorm_core::graph::Stage;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::summary::{by_stage, percent, short, total_ns};
 use rainstorm_planner::annotated_graph;

@@ -12,11 +12,9 @@ mod shape;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::filesystem::managed::{
-    Change, Part, Snapshot, net_of_replacement,
-};
-use rainstorm_engine::connector::http::with_inline_rows;
+use rainstorm_builtin::http::with_inline_rows;
+use rainstorm_core::Error;
+use rainstorm_filesystem::managed::{Change, Part, Snapshot, net_of_replacement};
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 

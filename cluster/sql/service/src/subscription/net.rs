@@ -7,9 +7,9 @@ use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use futures::{Stream, TryStreamExt as _};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
-use rainstorm_engine::{Error, RowKind, row_kinds};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
+use rainstorm_core::{Error, RowKind, row_kinds};
 
 use crate::key_order::order_by;
 

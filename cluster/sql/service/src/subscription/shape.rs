@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::filesystem::managed::conform;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::conform;
 use rainstorm_planner::script::{RowFilter, Subscription};
 use rainstorm_timeline::Definition;
 

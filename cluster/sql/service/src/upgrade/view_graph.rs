@@ -3,12 +3,10 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::timeline::{Following, ManagedScan, ManagedSink, Reads};
-use rainstorm_engine::connector::{self, ConnectorContext};
-use rainstorm_engine::graph::{
-    ChangelogMode, JobGraph, OperatorSpec, SinkTarget, SourceSpec, Stage,
-};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::timeline::{Following, ManagedScan, ManagedSink, Reads};
+use rainstorm_core::connector::{self, ConnectorContext};
+use rainstorm_core::graph::{ChangelogMode, JobGraph, OperatorSpec, SinkTarget, SourceSpec, Stage};
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_timeline::Definition;
 

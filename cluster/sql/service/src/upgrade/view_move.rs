@@ -11,10 +11,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::filesystem::feed::{History, has_read, split_on_timeline};
-use rainstorm_engine::connector::{self, ConnectorContext, SplitEnumerator, SplitState};
-use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_core::connector::{self, ConnectorContext, SplitEnumerator, SplitState};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_filesystem::feed::{History, has_read, split_on_timeline};
 use rainstorm_jobs::record::{DesiredState, JobRecord};
 use rainstorm_jobs::{CheckpointStore, JobState, Manifest, Message, OperatorKey};
 use rainstorm_master::context::Context;

@@ -3,9 +3,9 @@
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::feed::Feed;
-use rainstorm_engine::connector::{ConnectorContext, TableOptions};
+use rainstorm_core::Result;
+use rainstorm_core::connector::{ConnectorContext, TableOptions};
+use rainstorm_filesystem::feed::Feed;
 use rainstorm_jobs::{CheckpointStore, Manifest};
 
 /// Returns the last checkpoint of such a build whose number is at most `max`.

@@ -5,7 +5,7 @@ use std::num::NonZero;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use ring::rand::SystemRandom;
 use ring::{digest, hmac, pbkdf2};
 

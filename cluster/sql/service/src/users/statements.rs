@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::user::{Password, Role, User, UserCommand, name_of};
 use rainstorm_proto::client::execute_event::Event;
 

@@ -8,7 +8,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::time::{ClockRef, TimestampMs};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::user::{ROLE, Role, SUBMITTER, USER, User, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use rainstorm_proto::session::{GetLoginRequest, Login};

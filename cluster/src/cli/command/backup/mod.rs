@@ -12,9 +12,9 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringArray, TimestampSecondArray, UInt64Array};
 use rainstorm_base::data_directory::FILES_DIRECTORY;
 use rainstorm_base::time::{ClockRef, SystemClock};
-use rainstorm_engine::escape;
-use rainstorm_engine::storage::s3::path_of;
-use rainstorm_engine::storage::{LocalStore, Storage, is_system_path};
+use rainstorm_core::escape;
+use rainstorm_core::storage::s3::path_of;
+use rainstorm_core::storage::{LocalStore, Storage, is_system_path};
 use rainstorm_membership::find_cluster;
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::membership::MemberStatus;
@@ -196,7 +196,7 @@ fn local_path(directory: &str) -> Result<Option<&Path>> {
 }
 
 fn open(directory: &str) -> Result<Repository> {
-    let failed = |error: rainstorm_engine::Error| CliError::from_error(&error);
+    let failed = |error: rainstorm_core::Error| CliError::from_error(&error);
     let Some(path) = local_path(directory)? else {
         let (store, root) = Storage::default().resolve(directory).map_err(failed)?;
         return Ok(Repository::new(store, root, directory));

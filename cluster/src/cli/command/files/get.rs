@@ -7,7 +7,7 @@ use std::path::{Path as LocalPath, PathBuf};
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt as _};
-use rainstorm_engine::storage::s3::shown;
+use rainstorm_core::storage::s3::shown;
 
 use super::each;
 use super::partial::Partial;

@@ -3,7 +3,7 @@
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::storage::{SYSTEM_DIRECTORIES, is_system_path};
+use rainstorm_core::storage::{SYSTEM_DIRECTORIES, is_system_path};
 
 use crate::cli::error::{CliError, Result};
 

@@ -26,9 +26,9 @@ use object_store::path::Path;
 use object_store::{GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt};
 use rainstorm_base::data_directory::DataDirectory;
 use rainstorm_base::time::SystemClock;
-use rainstorm_engine::escape;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::storage::s3::{path_of, shown};
+use rainstorm_core::escape;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::storage::s3::{path_of, shown};
 use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 
 use self::fsck::check;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use futures::stream::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
-use rainstorm_engine::connector::filesystem::Pattern;
-use rainstorm_engine::storage::s3::{Service, qualified_path, shown};
+use rainstorm_core::storage::s3::{Service, qualified_path, shown};
+use rainstorm_filesystem::Pattern;
 
 use crate::cli::error::{CliError, Result};
 

@@ -7,7 +7,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::storage::s3::{Service, shown};
+use rainstorm_core::storage::s3::{Service, shown};
 use rainstorm_sdfs::UPLOADS;
 use tokio::io::{AsyncRead, AsyncReadExt};
 

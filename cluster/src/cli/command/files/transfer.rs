@@ -6,7 +6,7 @@ use std::path::{Path as LocalPath, PathBuf};
 use futures::stream::TryStreamExt as _;
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::storage::s3::shown;
+use rainstorm_core::storage::s3::shown;
 
 use super::paths::{Entry, entry};
 use crate::cli::error::{CliError, Result};

@@ -110,7 +110,7 @@ fn show_job(job: &Job, format: Format) -> Result<()> {
         let times =
             if job.restarts == 1 { "once".to_owned() } else { format!("{} times", job.restarts) };
         let causes = job.restart_causes.join("\n  ");
-        let causes = rainstorm_engine::escape::text(&causes);
+        let causes = rainstorm_core::escape::text(&causes);
         text.extend(format!("restarted {times}; recent causes:\n  {causes}\n").bytes());
     }
     text.extend(format_batch(&checkpoints(job).map_err(failed)?, format)?);

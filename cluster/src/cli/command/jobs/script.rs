@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::secret::MASK;
 use rainstorm_jobs::record::JobRecords;
 use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::ExecuteRequest;

@@ -1,7 +1,7 @@
 //! Formats log lines as text or JSON.
 
 use chrono::DateTime;
-use rainstorm_engine::escape;
+use rainstorm_core::escape;
 use rainstorm_logs::{Found, Record};
 use serde_json::Value;
 

@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
-use rainstorm_engine::task::{Message, Sender};
-use rainstorm_engine::time::Watermark;
-use rainstorm_engine::{Epoch, Error, Result};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_proto::worker::link_frame::Kind;
+use rainstorm_runtime::task::{Message, Sender};
 
 use super::framing::Frame;
 use super::{Lane, unexpected};

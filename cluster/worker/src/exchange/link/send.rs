@@ -6,10 +6,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rainstorm_base::time::{Clock as _, SystemClock};
-use rainstorm_engine::task::{Message, Packet, Receiver};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_proto::worker::exchange_frame::{End, Idle};
 use rainstorm_proto::worker::link_frame::{Kind, Rows};
+use rainstorm_runtime::task::{Message, Packet, Receiver};
 
 use super::{Lane, unexpected};
 use crate::exchange::Encoder;

@@ -2,11 +2,11 @@
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use futures::FutureExt as _;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::graph::ChangelogMode::Retract;
-use rainstorm_engine::task::{Message, Receiver, Sender, channel};
-use rainstorm_engine::time::Watermark;
-use rainstorm_engine::{Epoch, Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::ChangelogMode::Retract;
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, Error, Result};
+use rainstorm_runtime::task::{Message, Receiver, Sender, channel};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -9,11 +9,11 @@ use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
 use futures::TryStreamExt as _;
-use rainstorm_engine::batch::{Batch, record_batch};
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter, Snapshot, conform};
-use rainstorm_engine::connector::upstream::{RowChanges, TransactionId};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::upstream::{RowChanges, TransactionId};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Part, PartWriter, Snapshot, conform};
 use rainstorm_timeline::{Definition, Timeline};
 
 /// What the log says about a table.

@@ -2,7 +2,7 @@
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
 
 use super::status::{SourceFault, described};

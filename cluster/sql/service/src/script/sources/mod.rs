@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_planner::catalog::{GenerationId, Namespace};
 
 use self::status::Source;

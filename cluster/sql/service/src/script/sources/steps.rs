@@ -3,7 +3,7 @@
 use std::future::ready;
 use std::time::Duration;
 
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_proto::client::execute_event::Event;
 

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch_query::tables_of;
-use rainstorm_engine::connector::filesystem::overlap;
-use rainstorm_engine::connector::timeline::{ManagedScan, Reads};
-use rainstorm_engine::graph::SourceSpec;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_filesystem::overlap;
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_runtime::batch_query::tables_of;
 use rainstorm_timeline::{Definition, Timestamp, stored_bytes};
 
 use super::lost;

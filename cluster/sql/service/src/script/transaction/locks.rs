@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::hash::hash_bytes;
+use rainstorm_core::hash::hash_bytes;
 use rainstorm_planner::transaction::LockMode;
 use tokio::sync::Notify;
 

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch::TARGET_BATCH_ROWS;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
+use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::transaction::Isolation;
 use rainstorm_planner::write::WritePlan;
 use rainstorm_timeline::{
@@ -302,7 +302,7 @@ impl Transaction {
     }
 }
 
-fn reserve(bytes: usize) -> rainstorm_engine::Result<Reservation> {
+fn reserve(bytes: usize) -> rainstorm_core::Result<Reservation> {
     Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Transaction", bytes)
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter};
+use rainstorm_core::Error;
+use rainstorm_filesystem::managed::{Part, PartWriter};
 use rainstorm_planner::transaction::{self, Isolation, TransactionStep};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Access, Write, WriteMark, WrittenRows};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use rainstorm_engine::graph::SinkSpec;
+use rainstorm_core::graph::SinkSpec;
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::transaction::{LockMode, LockTables};
 use rainstorm_proto::client::ExecuteRequest;

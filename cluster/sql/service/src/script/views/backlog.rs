@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::feed::{History, has_read};
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     self, ALIGNMENT_GROUP, ConnectorContext, SplitEnumerator, SplitState,
 };
-use rainstorm_engine::graph::{JobGraph, OperatorSpec, SourceSpec, Stage};
-use rainstorm_engine::{OperatorId, Result};
+use rainstorm_core::graph::{JobGraph, OperatorSpec, SourceSpec, Stage};
+use rainstorm_core::{OperatorId, Result};
+use rainstorm_filesystem::feed::{History, has_read};
 use rainstorm_jobs::{Manifest, OperatorKey};
 
 /// The goal of each source of a build. It is set at the first checkpoint.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_core::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
 use rainstorm_planner::catalog::{Materialization, Namespace, TableDefinition};
 use rainstorm_timeline::Timestamp;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::feed::History;
-use rainstorm_engine::graph::ScanRequest;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::feed::History;
 use rainstorm_jobs::Manifest;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_timeline::Timeline;

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::{Catalog, Relation, TableDefinition};

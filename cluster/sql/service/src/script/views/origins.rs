@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
-use rainstorm_engine::connector::filesystem::feed::History;
-use rainstorm_engine::connector::maintenance::Maintenance;
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::{Error, Result, connector};
+use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::{Error, Result, connector};
+use rainstorm_filesystem::feed::History;
 use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::ExecuteRequest;

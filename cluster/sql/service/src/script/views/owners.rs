@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 use rainstorm_planner::catalog::{Catalog, Namespace, TableDefinition};
 
 use super::builds::{Build, Report};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_master::registry::job::Job;

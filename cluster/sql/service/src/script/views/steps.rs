@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::time::TimestampMs;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::Audience;
 use rainstorm_planner::catalog::{Catalog, Materialization};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Int8Array, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::batch::columns::cast_to_field;
-use rainstorm_engine::batch::size::row_bytes;
-use rainstorm_engine::connector::filesystem::managed::{Part, PartWriter};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Part, PartWriter};
 use rainstorm_planner::write::{ChangeQuery, WritePlan};
 use rainstorm_timeline::WrittenRows;
 

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use futures::TryStreamExt as _;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
+use rainstorm_core::Result;
+use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::write::Transient;
 
 use super::changes::{ChangedRows, Changes, Collected};

@@ -3,8 +3,8 @@
 use arrow::array::RecordBatch;
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use rainstorm_engine::Error;
-use rainstorm_engine::connector::timeline::Definition;
+use rainstorm_core::Error;
+use rainstorm_core::connector::timeline::Definition;
 
 use crate::events::{Stop, with_state};
 use crate::sql_state;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use futures::TryStreamExt as _;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch::columns::normalise;
-use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
-use rainstorm_engine::hash::hash_columns;
+use rainstorm_core::Result;
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::transaction::LockMode;
 use rainstorm_planner::write::WriteKind;
 use rainstorm_timeline::WrittenRows;

@@ -35,7 +35,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;

@@ -11,10 +11,10 @@ use std::time::Duration;
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::{filter_record_batch, not};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::Part;
-use rainstorm_engine::connector::timeline::Definition;
-use rainstorm_engine::graph::BatchQuery;
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::graph::BatchQuery;
+use rainstorm_filesystem::managed::Part;
 use rainstorm_planner::write::{WithPart, WritePlan};
 
 use super::errors::failed;

@@ -8,18 +8,18 @@ use arrow::array::RecordBatch;
 use arrow::ipc::reader::StreamReader;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::batch_query::{map_tables, run_noting};
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot, StatementRows};
-use rainstorm_engine::connector::timeline::{Definition, ManagedScan, Reads, Timestamp};
-use rainstorm_engine::format::notes::InputNotes;
-use rainstorm_engine::graph::BatchQuery;
-use rainstorm_engine::memory::{MemoryBudget, Reservation};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads, Timestamp};
+use rainstorm_core::graph::BatchQuery;
+use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::{Change, Part, Snapshot, StatementRows};
+use rainstorm_formats::notes::InputNotes;
 use rainstorm_planner::write::Transient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress};
+use rainstorm_runtime::batch_query::{map_tables, run_noting};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -54,7 +54,7 @@ pub(super) struct HeldRows {
 
 impl HeldRows {
     pub(super) fn push(&mut self, rows: RecordBatch, memory: &Arc<MemoryBudget>) -> Result<()> {
-        self.memory.push(memory.hold(CONSUMER, rainstorm_engine::batch::size::row_bytes(&rows))?);
+        self.memory.push(memory.hold(CONSUMER, rainstorm_core::batch::size::row_bytes(&rows))?);
         self.rows.push(rows);
         Ok(())
     }

@@ -3,7 +3,7 @@
 //! Only jobs have checkpoints. So a write is skipped if a later job had started, and it runs if an
 //! earlier job had not finished. Otherwise nothing tells whether it has been committed.
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rainstorm_jobs::RestorePoint;
 use rainstorm_planner::script::Step;
 

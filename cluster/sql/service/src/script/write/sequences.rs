@@ -14,8 +14,8 @@ use arrow::datatypes::{DataType, Int64Type};
 use object_store::{ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::{Error, Result};
 use rainstorm_planner::write::WritePlan;
 use serde::{Deserialize, Serialize};
 

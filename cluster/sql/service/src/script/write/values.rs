@@ -12,7 +12,7 @@ use futures::future::OptionFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use lru::LruCache;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch::size::row_bytes;
+use rainstorm_core::batch::size::row_bytes;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
 use rainstorm_planner::script::Step;
