@@ -27,6 +27,7 @@ pub fn is_system_path(path: &Path) -> bool {
                         | "_positions"
                         | "_purges"
                         | "_secrets"
+                        | "_status"
                         | "_timeline"
                         | "_users"
                 ),
@@ -51,6 +52,7 @@ mod tests {
         for path in [
             "catalog/default",
             "catalog/_secrets/kafka",
+            "catalog/_status/7",
             "catalog/_users",
             "jobs/a/_record",
             "jobs/a/_s3/location",
