@@ -16,8 +16,8 @@ use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
 use crate::script::mutable::StoppedFollowers;
+use crate::script::pipelines::Pipelines;
 use crate::script::sources::health::SourceHealth;
-use crate::script::views::Views;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
 use crate::session::clients::Clients;
@@ -67,8 +67,8 @@ impl Master {
         let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers, runner.timeline()));
         let ingest = Arc::new(Ingest::new(&planner, runner.timeline(), &jobs, &node.connectors));
-        let views = Views::default();
-        let scripts = Arc::new(Scripts {
+        let scripts = Arc::new_cyclic(|scripts| Scripts {
+            pipelines: Pipelines::new(&node, &jobs, &planner, &runner, scripts),
             lookups: LookupPlans::default(),
             inserts: script::write::values::InsertPlans::default(),
             key_locks: script::write::locks::KeyLocks::default(),
@@ -84,8 +84,6 @@ impl Master {
             runner,
             rescaler: Rescaler::new(&node.clock, &workers, &jobs),
             planner,
-            views,
-            sources: crate::script::sources::Sources::default(),
             admin,
             jobs,
             node,
@@ -93,14 +91,14 @@ impl Master {
         let (storage, clock) =
             (scripts.node.connectors.storage.clone(), Arc::clone(&scripts.node.clock));
         let encrypt = async move { crate::secrets::encrypt_stored(&storage, &clock).await };
-        tokio::spawn(scripts.views.stopped.clone().run_until_cancelled_owned(encrypt));
-        Ok(Self { coordinator, is_leader: scripts.views.stopped.clone(), scripts, ingest })
+        scripts.pipelines.spawn(encrypt);
+        Ok(Self { coordinator, is_leader: scripts.pipelines.stopped.clone(), scripts, ingest })
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
     /// ended. It also follows the sources, maintains the logs of `http` tables, and finishes interrupted purges.
     pub fn resume_submitted(&self) {
-        self.scripts.reconcile_views();
+        self.scripts.pipelines.reconcile_views();
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();
@@ -119,7 +117,7 @@ impl Master {
     /// # Errors
     /// If the catalog cannot be read.
     pub async fn materialized_views(&self) -> Result<Vec<ViewStatus>, Error> {
-        self.scripts.view_statuses().await
+        self.scripts.pipelines.view_statuses().await
     }
 
     /// Describes the sinks, each of which has the states of a view.
@@ -128,7 +126,7 @@ impl Master {
     /// If the catalog cannot be read.
     #[doc(hidden)]
     pub async fn sinks(&self) -> Result<Vec<ViewStatus>, Error> {
-        self.scripts.sink_statuses().await
+        self.scripts.pipelines.sink_statuses().await
     }
 
     /// Describes the sources of CREATE SOURCE.
@@ -137,7 +135,7 @@ impl Master {
     /// If the catalog cannot be read.
     #[doc(hidden)]
     pub async fn sources(&self) -> Result<Vec<SourceHealth>, Error> {
-        self.scripts.source_health().await
+        self.scripts.pipelines.source_health().await
     }
 
     /// Lists all nodes with their administrative states.

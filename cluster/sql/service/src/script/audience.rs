@@ -11,17 +11,20 @@ use tokio::sync::mpsc;
 
 use super::{Resumed, ScriptRun, Scripts};
 use crate::events::Events;
+use crate::planning::ScriptPlanner;
 
-impl Scripts {
+impl ScriptPlanner {
     /// Returns what the user with this identity may be told now. If its privileges cannot be read, it has none.
     pub(super) async fn audience(&self, identity: Option<&str>) -> Audience {
         let Some(identity) = identity else { return Audience::default() };
-        match (self.planner.catalog.snapshot().await, self.planner.users.for_planner().await) {
+        match (self.catalog.snapshot().await, self.users.for_planner().await) {
             (Ok(snapshot), Ok(accounts)) => Audience::of(identity, &snapshot.catalog, &accounts),
             _ => Audience::of(identity, &Catalog::default(), &Accounts::default()),
         }
     }
+}
 
+impl Scripts {
     /// Plans and runs a request's script, sending its events to `events`. `resumed` is set if the script
     /// comes from an earlier leader.
     pub(crate) async fn execute(
@@ -73,13 +76,13 @@ impl Scripts {
     }
 
     async fn audience_of(&self, request: &ExecuteRequest) -> Audience {
-        self.audience(request.variables.get(USER).map(String::as_str)).await
+        self.planner.audience(request.variables.get(USER).map(String::as_str)).await
     }
 }
 
 impl ScriptRun {
     /// Returns what its user may be told now.
     pub(super) async fn audience(&self) -> Audience {
-        self.scripts.audience(self.user.as_ref().map(|user| user.identity.as_str())).await
+        self.scripts.planner.audience(self.user.as_ref().map(|user| user.identity.as_str())).await
     }
 }

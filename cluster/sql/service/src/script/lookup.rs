@@ -233,6 +233,7 @@ impl Scripts {
         let reader = Reader { floor, settings: plan.reads, quoting: plan.quoting };
         let read = self.read(&plan.timeline, relations, &reader, false).boxed().await?;
         let warnings = self
+            .pipelines
             .staleness(&plan.lineage, plan.user.as_deref())
             .await
             .into_iter()
@@ -257,12 +258,14 @@ impl Scripts {
         let value: Option<Vec<_>> = index.iter().zip(positions).map(array).collect();
         let Some(value) = value else { return Ok(None) };
         let probe = Probe { relation, index, value: &value, columns, limit };
-        if !plan.reads.is_strict && (plan.path.view.is_none() || self.views.have_moved()) {
+        if !plan.reads.is_strict && (plan.path.view.is_none() || self.pipelines.views.have_moved())
+        {
             let from = floor.get().max(plan.timeline.opened()).max(plan.reads.min_timestamp);
             if let Some((columns, from)) = plan.timeline.look_up_at_once(from, probe)? {
                 floor.raise(from);
-                let warnings =
-                    Vec::from_iter(self.staleness(&plan.lineage, plan.user.as_deref()).await);
+                let warnings = Vec::from_iter(
+                    self.pipelines.staleness(&plan.lineage, plan.user.as_deref()).await,
+                );
                 return Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }));
             }
         }

@@ -11,7 +11,8 @@
 //! - [`transaction`]: keeps such changes until COMMIT
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
-//! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
+//! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
+//! - [`subscribe`]: the subscribers of tables and views
 //! - [`full_disk`]: removes rows although the disks are full
 //! - [`sessions`]: lists and terminates the sessions of clients
 //! - [`history`]: reads the past of relations
@@ -35,6 +36,7 @@ pub(crate) mod lookup;
 pub(crate) mod mutable;
 mod notices;
 mod pipeline;
+pub(crate) mod pipelines;
 mod plan;
 mod purge;
 pub(crate) mod reading;
@@ -82,10 +84,10 @@ use self::background::with_background;
 use self::location::Location;
 use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
+use self::pipelines::Pipelines;
 use self::reading::Reader;
 use self::transaction::implicit::ImplicitControl;
 use self::transaction::{Current, Transactions};
-use self::views::Views;
 use self::views::warnings::ViewWarnings;
 use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, send};
@@ -111,8 +113,7 @@ pub(crate) struct Scripts {
     pub(crate) statements: Arc<Statements>,
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
-    pub(crate) views: Views,
-    pub(crate) sources: sources::Sources,
+    pub(crate) pipelines: Arc<Pipelines>,
     pub(crate) lookups: LookupPlans,
     pub(crate) inserts: write::values::InsertPlans,
     pub(crate) key_locks: write::locks::KeyLocks,

@@ -8,11 +8,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_core::connector::timeline::{Definition, ManagedScan};
-use rainstorm_core::graph::{JobGraph, OperatorNode, OperatorSpec, SourceSpec};
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::is_following;
-use rainstorm_filesystem::{MONITOR_INTERVAL, overlap};
+use rainstorm_filesystem::overlap;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::script::{Step, ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
@@ -98,7 +98,7 @@ impl Scripts {
                         follower.remedy
                     )));
                 }
-                let lost = self.lost_history(view, &record, before).await;
+                let lost = self.pipelines.lost_history(view, &record, before).await;
                 if let Some(lost) = lost.unwrap_or_else(|error| Some(error.to_string())) {
                     return Err(Error::Invalid(format!(
                         "cannot update or delete rows of '{}': materialized view '{name}' cannot be \
@@ -126,23 +126,14 @@ impl Scripts {
         )))
     }
 
-    /// Returns the running jobs, other than those of views, that follow the files of a table.
-    pub(in crate::script) fn running_followers(&self, table: &Options) -> Vec<String> {
-        let mut running = self.jobs.unfinished().0;
-        running.retain(|job| {
-            !self.views.has_job(&job.script) && job.graph().is_some_and(|it| follows(&it, table))
-        });
-        running.iter().map(|job| job.id.as_str().to_owned()).collect()
-    }
-
     /// Returns a job that follows the files of a table, or will when it is restored.
     async fn follower_of(&self, table: &Definition) -> Result<Option<Follower>> {
-        if let Some(job) = self.running_followers(&table.options).first() {
+        if let Some(job) = self.pipelines.running_followers(&table.options).first() {
             let remedy = "stop that job first, and remove it with DROP JOB".to_owned();
             return Ok(Some(Follower { job: format!("job {job}"), remedy }));
         }
         let mut stopped = self.jobs.unfinished().1;
-        stopped.retain(|(name, _)| !self.views.has_job(name));
+        stopped.retain(|(name, _)| !self.pipelines.views.has_job(name));
         lock(&self.stopped_followers.0).retain(|run, _| stopped.contains(run));
         for run in stopped {
             let is_follower = |tables: &Vec<Followed>| tables.iter().any(|it| it.is(table));
@@ -194,7 +185,7 @@ impl Scripts {
         events: &Events,
     ) -> Result<(), Stop> {
         let record = catalog.exact_table(view).and_then(|view| view.materialization());
-        let graph = record.and_then(|record| self.views.graph_of(&record));
+        let graph = record.and_then(|record| self.pipelines.views.graph_of(&record));
         let is_lookup = |node: &OperatorNode| {
             matches!(node.spec, OperatorSpec::LookupJoin(_) | OperatorSpec::ExternalLookupJoin(_))
         };
@@ -208,16 +199,6 @@ impl Scripts {
         );
         send(events, Event::Warning(warning)).await
     }
-}
-
-/// Returns whether a job follows the files of a table.
-fn follows(graph: &JobGraph, table: &Options) -> bool {
-    let is_ticked = |source: &SourceSpec| ManagedScan::ticked_relation(&source.options).is_some();
-    graph.stages.iter().filter_map(|stage| stage.source.as_ref()).any(|source| {
-        source.options.contains_key(MONITOR_INTERVAL)
-            && overlap(&source.options, table)
-            && !is_ticked(source)
-    })
 }
 
 /// Returns whether a view or one of its inputs is suspended.
@@ -242,8 +223,11 @@ impl ScriptRun {
             if !record.is_some_and(|it| it.id == step.id && it.served < Some(build)) {
                 return scripts.warn_of_lookups(&step.name, &snapshot.catalog, events).await;
             }
-            if !scripts.is_out_of_service(&step.name, &snapshot.catalog, self.reader().floor.get())
-            {
+            if !scripts.pipelines.is_out_of_service(
+                &step.name,
+                &snapshot.catalog,
+                self.reader().floor.get(),
+            ) {
                 deadline = clock.instant() + RECOVERY_TIMEOUT;
             } else if clock.instant() >= deadline || is_suspended(&step.name, &snapshot.catalog) {
                 let warning = format!(

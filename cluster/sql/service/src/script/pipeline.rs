@@ -12,6 +12,7 @@ use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
 use super::history::history_columns;
+use super::pipelines::resigned;
 use super::sources::status::source_columns;
 use super::views::status::sink_columns;
 use crate::events::{Events, Stop, send, show};
@@ -74,7 +75,7 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let scripts = &self.scripts;
-        scripts.reconcile_views();
+        scripts.pipelines.reconcile_views();
         let work = match &step {
             PipelineStep::Draft { draft, keeps_state, explains: true } => {
                 self.explain_draft(draft, *keeps_state, events).boxed()
@@ -102,16 +103,21 @@ impl ScriptRun {
                     .await;
             }
             PipelineStep::ShowSinks(ids) => {
-                let rows = scripts.sink_rows(ids, &self.audience().await).boxed().await?;
+                let rows = scripts.pipelines.sink_rows(ids, &self.audience().await).boxed().await?;
                 return show(events, sink_columns(), vec![rows]).await;
             }
             PipelineStep::ShowSources => {
-                return show(events, source_columns(), vec![scripts.source_rows().await?]).await;
+                return show(
+                    events,
+                    source_columns(),
+                    vec![scripts.pipelines.source_rows().await?],
+                )
+                .await;
             }
         };
-        let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
-        let work =
-            async { scripts.views.stopped.run_until_cancelled(work).await.ok_or_else(resigned)? };
+        let work = async {
+            scripts.pipelines.stopped.run_until_cancelled(work).await.ok_or_else(resigned)?
+        };
         self.waiting(timeout, events, work.boxed()).await
     }
 }

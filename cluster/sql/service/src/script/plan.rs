@@ -98,9 +98,9 @@ impl Scripts {
             tracing::debug!(%error, "the catalog keeps its format for now");
         }
         // An embedded cluster resumes no jobs by itself, but its sessions need current views.
-        planned.shared_catalog().inspect(|_| self.reconcile_views());
+        planned.shared_catalog().inspect(|_| self.pipelines.reconcile_views());
         if may_remove_privileges(planned) {
-            Box::pin(self.await_forbidden_sinks()).await;
+            Box::pin(self.pipelines.await_forbidden_sinks()).await;
         }
     }
 }
@@ -133,7 +133,7 @@ impl ScriptRun {
             self.name
         );
         if self.is_view {
-            self.scripts.views.note_old_results(&self.name);
+            self.scripts.pipelines.views.note_old_results(&self.name);
         }
         if self.is_resumed {
             // No client receives the events.

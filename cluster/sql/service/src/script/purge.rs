@@ -170,7 +170,7 @@ impl Scripts {
     /// and with it the jobs of views.
     async fn running_user(&self, session: &str, purge: &Purge) -> Result<Option<String>> {
         let (jobs, directory) = (self.jobs.list(), &purge.directory);
-        for job in jobs.iter().filter(|job| !self.views.has_job(&job.name)) {
+        for job in jobs.iter().filter(|job| !self.pipelines.views.has_job(&job.name)) {
             let running = self.jobs.find(&job.id).filter(|it| !it.state().is_end());
             let is_user = match running.and_then(|it| it.scalable()) {
                 Some(scalable) => uses(&scalable.graph, directory),

@@ -110,7 +110,7 @@ impl Scripts {
             moment.behind.extend(moving);
             let is_stuck = |view: &Arc<Definition>| {
                 moment.behind.iter().any(|behind| behind.url == view.url())
-                    && self.is_out_of_service(&view.name, catalog, floor)
+                    && self.pipelines.is_out_of_service(&view.name, catalog, floor)
             };
             if moment.behind.is_empty()
                 || clock.instant() >= deadline
@@ -154,7 +154,7 @@ impl Scripts {
                 continue;
             };
             hand_over(timeline, table).await?;
-            if let Some(fault) = self.sources.fault_of(table) {
+            if let Some(fault) = self.pipelines.sources.fault_of(table) {
                 let message = format!("table '{}' {}", table.name, fault.shown(quoting));
                 if table.generation().is_some_and(|id| id.number == 0) {
                     return Err(Error::Invalid(message));
@@ -192,7 +192,7 @@ impl Scripts {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let moving = views().filter(|view| {
                 let path = as_served(view, catalog, timeline).and_then(|it| it.options.get("path"));
-                self.is_moving(&view.name, catalog, timeline)
+                self.pipelines.is_moving(&view.name, catalog, timeline)
                     && path.is_none_or(|it| it == view.url())
             });
             let behind =
@@ -389,12 +389,12 @@ impl Scripts {
             let found = view.and_then(|view| Some((view.kind_of_view(), view.managed()?)));
             let Some((kind, view)) = found else { return Ok(None) };
             if self.read(timeline, &[view], &reader, false).await?.warning.is_none()
-                && self.await_publication(timeline, name, catalog, at).await?
+                && self.pipelines.await_publication(timeline, name, catalog, at).await?
             {
                 return Ok(None);
             }
-            if self.is_out_of_service(name, catalog, at) {
-                let cause = self.refused_commit(name, catalog);
+            if self.pipelines.is_out_of_service(name, catalog, at) {
+                let cause = self.pipelines.refused_commit(name, catalog);
                 let cause = cause.map(|cause| format!(": {}", reader.quoting.cause(cause)));
                 return Ok(Some(format!(
                     "{kind} '{name}' lacks some writes, because it or one of its inputs \

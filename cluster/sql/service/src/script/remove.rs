@@ -51,7 +51,7 @@ impl ScriptRun {
         let scripts = &*self.scripts;
         let refuse = |why: &str| Stop::from(Error::Invalid(format!("job {name} {why}")));
         let running = || refuse("is running: stop it first with STOP JOB");
-        if scripts.views.has_job(name) {
+        if scripts.pipelines.views.has_job(name) {
             return Err(refuse("belongs to a materialized view: use DROP MATERIALIZED VIEW"));
         }
         // No script can start under the name between the check of its owner and the removal.

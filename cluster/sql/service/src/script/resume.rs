@@ -36,13 +36,13 @@ pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
 async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
     let (mut backoff, mut last_error) = (Backoff::new(PAUSE, PAUSE_MAX), String::new());
     let start = || async {
-        match scripts.adopt_view_job(name).await {
+        match scripts.pipelines.adopt_view_job(name).await {
             Ok(true) => Ok(()),
             Ok(false) => resume(scripts, name).await,
             // Resuming waits for the record, which may then turn out to be a view's.
             Err(_) => {
                 resume(scripts, name).await?;
-                scripts.adopt_view_job(name).await.map(drop)
+                scripts.pipelines.adopt_view_job(name).await.map(drop)
             }
         }
     };

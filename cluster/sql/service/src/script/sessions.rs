@@ -74,7 +74,7 @@ impl Scripts {
             return tokio::select! {
                 () = events.closed() => {}
                 () = client.terminated.cancelled() => {}
-                () = self.views.stopped.cancelled() => {}
+                () = self.pipelines.stopped.cancelled() => {}
             };
         }
         let _running = (!request.text.is_empty()).then(|| client.begin_statement(&request.text));

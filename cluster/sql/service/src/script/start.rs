@@ -47,7 +47,7 @@ impl ScriptRun {
         job.set_user(self.started_by.as_deref());
         if self.is_view {
             // The retries of a failed view would displace other jobs from the list.
-            scripts.views.note_job(&job).inspect(|earlier| scripts.jobs.unlist(earlier));
+            scripts.pipelines.views.note_job(&job).inspect(|earlier| scripts.jobs.unlist(earlier));
         }
         let graph = Arc::clone(&scalable.graph);
         if config.durable {

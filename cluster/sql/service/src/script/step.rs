@@ -156,7 +156,7 @@ impl ScriptRun {
     async fn user_step(&self, command: UserCommand, events: &Events) -> Result<(), Stop> {
         let users = &self.scripts.planner.users;
         users.execute(command, self.user.as_ref(), &self.accounts, events).await?;
-        self.scripts.await_forbidden_sinks().boxed().await;
+        self.scripts.pipelines.await_forbidden_sinks().boxed().await;
         Ok(())
     }
 

@@ -31,7 +31,7 @@ impl From<NotStopped> for Error {
 impl Scripts {
     /// Cancels the running or suspended jobs with a name or id, and waits until they have stopped.
     pub(crate) async fn stop_job(&self, name: &str) -> Result<(), NotStopped> {
-        if self.views.has_job(name) {
+        if self.pipelines.views.has_job(name) {
             return Err(NotStopped::Ended(format!(
                 "job {name} belongs to a materialized view: use ALTER MATERIALIZED VIEW … SUSPEND"
             )));

@@ -6,7 +6,7 @@ use rainstorm_core::Result;
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
 
 use super::status::{SourceFault, described};
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// The state of a shared source.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ impl SourceHealth {
     pub const STATES: [&str; 5] = ["running", "copying", "waiting", "stopped", "failed"];
 }
 
-impl Scripts {
+impl Pipelines {
     /// Describes all shared sources.
     pub(crate) async fn source_health(&self) -> Result<Vec<SourceHealth>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;

@@ -21,7 +21,7 @@ use super::generation::Copied;
 use super::status::{Key, Source, SourceFault, Status};
 use super::tables::Tables;
 use crate::inference::upstream_of;
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 const FORMAT: Format = Format::new("source position", 1);
 /// The pauses before the database is asked again, after a transient error and after any other.
@@ -53,11 +53,11 @@ struct Position {
 }
 
 /// Mirrors a source until it has been dropped, and then removes what it has stored.
-pub(super) async fn run(scripts: Arc<Scripts>, source: Arc<Source>) {
-    let mut changes = scripts.planner.catalog.changes();
+pub(super) async fn run(pipelines: Arc<Pipelines>, source: Arc<Source>) {
+    let mut changes = pipelines.planner.catalog.changes();
     loop {
         let mut definition = None;
-        let error = match Box::pin(attempt(&scripts, &source, &mut definition)).await {
+        let error = match Box::pin(attempt(&pipelines, &source, &mut definition)).await {
             Ok(true) => break,
             Ok(false) => continue,
             Err(error) => error,
@@ -76,26 +76,26 @@ pub(super) async fn run(scripts: Arc<Scripts>, source: Arc<Source>) {
             .status
             .send_modify(|status| (status.definition, status.fault) = (definition, Some(fault)));
         tokio::select! {
-            () = scripts.node.clock.sleep(pause) => {}
+            () = pipelines.node.clock.sleep(pause) => {}
             _ = changes.changed() => {}
         }
     }
-    lock(&scripts.sources.0).remove(&source.id);
+    lock(&pipelines.sources.0).remove(&source.id);
     source.removed.cancel();
 }
 
 /// Mirrors a source from what the timeline has, while its options stay the same. Returns whether it is gone.
 async fn attempt(
-    scripts: &Arc<Scripts>,
+    pipelines: &Arc<Pipelines>,
     source: &Arc<Source>,
     definition: &mut Option<SharedSource>,
 ) -> Result<bool> {
-    let mut changes = scripts.planner.catalog.changes();
+    let mut changes = pipelines.planner.catalog.changes();
     let (timeline, snapshot) =
-        (scripts.timeline().await?, scripts.planner.catalog.snapshot().await?);
+        (pipelines.timeline().await?, pipelines.planner.catalog.snapshot().await?);
     let Some(own) = snapshot.catalog.source_with_id(&source.id) else {
         if snapshot.has_dropped(&source.id) {
-            remove(scripts, &timeline, &source.id).await?;
+            remove(pipelines, &timeline, &source.id).await?;
         }
         return Ok(true);
     };
@@ -104,15 +104,15 @@ async fn attempt(
         return Err(Error::Invalid(DETACHED.to_owned()));
     }
     let (upstream, relation) = (
-        upstream_of(&record, &scripts.node.connectors)?,
+        upstream_of(&record, &pipelines.node.connectors)?,
         own.managed().ok_or_else(|| unreadable(own))?,
     );
-    let tables = Tables::load(scripts, &timeline, &upstream, (&source.id, &snapshot.catalog))?;
-    let (position, stored_at) = (String::new(), scripts.node.clock.instant());
-    let (source, scripts) = (Arc::clone(source), Arc::clone(scripts));
+    let tables = Tables::load(pipelines, &timeline, &upstream, (&source.id, &snapshot.catalog))?;
+    let (position, stored_at) = (String::new(), pipelines.node.clock.instant());
+    let (source, pipelines) = (Arc::clone(source), Arc::clone(pipelines));
     let (events, copies, open) = Default::default();
     let mut mirror = Mirror {
-        scripts,
+        pipelines,
         source,
         timeline,
         upstream,
@@ -127,7 +127,7 @@ async fn attempt(
         copies,
         is_connected: false,
     };
-    let planner = Arc::clone(&mirror.scripts.planner);
+    let planner = Arc::clone(&mirror.pipelines.planner);
     // A call to the database may wait for long, and must not outlast the options that it was made with.
     let is_altered = async {
         loop {
@@ -163,34 +163,34 @@ fn holder(id: &str) -> String {
 }
 
 /// Releases what a dropped source holds in its database, and deletes its rows.
-async fn remove(scripts: &Scripts, timeline: &Timeline, id: &str) -> Result<()> {
-    scripts.runner.release_leases(&holder(id)).await?;
+async fn remove(pipelines: &Pipelines, timeline: &Timeline, id: &str) -> Result<()> {
+    pipelines.runner.release_leases(&holder(id)).await?;
     let relations =
         timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
     let mut stored: Vec<_> = relations.filter(|it| it.source == id).collect();
     // The next leader finds the source by any relation that is left.
     stored.sort();
     for generation in stored.iter().rev() {
-        delete(scripts, timeline, generation).await?;
+        delete(pipelines, timeline, generation).await?;
     }
     Ok(())
 }
 
 /// Removes a generation from the timeline, and deletes its files.
 pub(super) async fn delete(
-    scripts: &Scripts,
+    pipelines: &Pipelines,
     timeline: &Timeline,
     id: &GenerationId,
 ) -> Result<()> {
     timeline.remove(&id.url()).await?;
-    let (store, directory) = scripts.node.connectors.storage.resolve(&id.url())?;
+    let (store, directory) = pipelines.node.connectors.storage.resolve(&id.url())?;
     let files = store.list(Some(&directory)).map_ok(|file| file.location).boxed();
     let deleted = store.delete_stream(files).try_collect::<Vec<_>>().await;
     deleted.map(drop).map_err(|error| Error::storage("delete the files of a source", error))
 }
 
 struct Mirror {
-    scripts: Arc<Scripts>,
+    pipelines: Arc<Pipelines>,
     source: Arc<Source>,
     timeline: Arc<Timeline>,
     upstream: Arc<dyn Upstream>,
@@ -264,9 +264,9 @@ impl Mirror {
         let stored = self.timeline.checkpoint(self.relation.url());
         let stored = stored.map(|it| FORMAT.decode::<Position>(it.manifest.as_bytes()));
         let stored = stored.transpose().map_err(|error| Error::restore("a source", error))?;
-        let (context, name) = (&self.scripts.node.connectors, holder(&self.source.id));
+        let (context, name) = (&self.pipelines.node.connectors, holder(&self.source.id));
         if stored.as_ref().is_some_and(|stored| stored.restarts != self.record.restarts) {
-            self.scripts.runner.release_leases(&name).await?;
+            self.pipelines.runner.release_leases(&name).await?;
         }
         // It has the present address and password, also if the slot exists.
         let leases = Vec::from_iter(
@@ -293,8 +293,9 @@ impl Mirror {
 
     /// Reads the log for these generations, until it has to be opened for others.
     async fn read(&mut self, mut log: Box<dyn Log>, keys: &[Key]) -> Result<()> {
-        let clock = Arc::clone(&self.scripts.node.clock);
-        let (mut changes, mut next_report) = (self.scripts.planner.catalog.changes(), Instant::MIN);
+        let clock = Arc::clone(&self.pipelines.node.clock);
+        let (mut changes, mut next_report) =
+            (self.pipelines.planner.catalog.changes(), Instant::MIN);
         changes.mark_changed();
         loop {
             self.request_copies();
@@ -357,7 +358,7 @@ impl Mirror {
                 }
                 LogEvent::End { position, states } => {
                     (self.position, self.is_connected) = (position, true);
-                    let now_ms = || Some(self.scripts.node.clock.now_ms());
+                    let now_ms = || Some(self.pipelines.node.clock.now_ms());
                     *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
                     bytes += self.open.bytes;
                     for (key, event) in std::mem::take(&mut self.open).events {
@@ -393,8 +394,8 @@ impl Mirror {
         for (key, generation) in generations {
             let (key, is_new) = (*key, !generation.is_reading());
             let may_read = (!is_new || free > 0) && !self.tables.paused.contains_key(&key);
-            let request =
-                may_read.then(|| generation.request(&self.upstream, &self.scripts.node.connectors));
+            let request = may_read
+                .then(|| generation.request(&self.upstream, &self.pipelines.node.connectors));
             if let Some(request) = request.flatten() {
                 free -= usize::from(is_new);
                 generation.note_task(self.copies.spawn(async move { (key, request.await) }));
@@ -414,14 +415,14 @@ impl Mirror {
 
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
     async fn commit(&mut self) -> Result<bool> {
-        let (mut writes, now) = (Vec::new(), self.scripts.node.clock.instant());
+        let (mut writes, now) = (Vec::new(), self.pipelines.node.clock.instant());
         let mut has_news = false;
         for (key, generation) in &mut self.tables.generations {
             let (events, was_consistent) =
                 (self.events.remove(key).unwrap_or_default(), generation.is_consistent());
             let has_passed = |end: &str| self.upstream.has_passed(&self.position, end);
             let write = generation
-                .advance(events, has_passed, (&self.timeline, &self.scripts.node.connectors))
+                .advance(events, has_passed, (&self.timeline, &self.pipelines.node.connectors))
                 .await?;
             has_news |= write.is_some()
                 && (generation.is_stopped() || generation.is_consistent() != was_consistent);

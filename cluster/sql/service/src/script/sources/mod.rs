@@ -29,23 +29,23 @@ use rainstorm_planner::catalog::{GenerationId, Namespace};
 
 use self::status::Source;
 pub(crate) use self::status::{SourceFault, Sources};
-use super::Scripts;
+use super::pipelines::Pipelines;
 use crate::own_thread::on_new_thread;
 use crate::session::catalog::Snapshot;
 
 /// The pause after the catalog could not be read.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
-impl Scripts {
+impl Pipelines {
     /// Starts the mirror of a source unless it is running.
     fn mirror(self: &Arc<Self>, id: &str) -> Arc<Source> {
         let start = || {
-            let (scripts, source) = (Arc::clone(self), Arc::new(Source::new(id)));
+            let (pipelines, source) = (Arc::clone(self), Arc::new(Source::new(id)));
             let shared = Arc::clone(&source);
             // It encodes rows, which must not delay the threads that serve Raft and RPC.
             let run = async move {
                 let run = || {
-                    let mirror = Box::pin(mirror::run(Arc::clone(&scripts), Arc::clone(&shared)));
+                    let mirror = Box::pin(mirror::run(Arc::clone(&pipelines), Arc::clone(&shared)));
                     on_new_thread(async {
                         mirror.await;
                         Ok(())
@@ -53,10 +53,10 @@ impl Scripts {
                 };
                 while let Err(error) = run().await {
                     tracing::error!(source = shared.id, %error, "the mirror of a source has ended; restarting");
-                    scripts.node.clock.sleep(ERROR_PAUSE).await;
+                    pipelines.node.clock.sleep(ERROR_PAUSE).await;
                 }
             };
-            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(run));
+            self.spawn(run);
             source
         };
         Arc::clone(lock(&self.sources.0).entry(id.to_owned()).or_insert_with(start))
@@ -64,18 +64,18 @@ impl Scripts {
 
     /// Gives the sources of the catalog their mirrors, from now on.
     pub(super) fn mirror_sources(self: &Arc<Self>) {
-        let scripts = Arc::clone(self);
+        let pipelines = Arc::clone(self);
         let follow = async move {
-            let (mut changes, mut seen) = (scripts.planner.catalog.changes(), None);
+            let (mut changes, mut seen) = (pipelines.planner.catalog.changes(), None);
             loop {
-                match scripts.start_mirrors(seen.as_deref()).await {
-                    // The sender lives in `scripts`.
+                match pipelines.start_mirrors(seen.as_deref()).await {
+                    // The sender lives in `pipelines`.
                     Ok(snapshot) => (seen, _) = (Some(snapshot), changes.changed().await),
-                    Err(_) => scripts.node.clock.sleep(ERROR_PAUSE).await,
+                    Err(_) => pipelines.node.clock.sleep(ERROR_PAUSE).await,
                 }
             }
         };
-        tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(Box::pin(follow)));
+        self.spawn(Box::pin(follow));
     }
 
     /// Starts the mirrors of the sources that are new since a version of the catalog. Without one, it also

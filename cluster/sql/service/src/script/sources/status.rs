@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::quoting::Quoting;
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// The sources that have a mirror, by their ids.
 #[derive(Default)]
@@ -158,7 +158,7 @@ pub(in crate::script) fn source_columns() -> SchemaRef {
 /// A row of SHOW SOURCES: its texts, and its numbers.
 type Row = ([Option<String>; 5], [Option<u64>; 2]);
 
-impl Scripts {
+impl Pipelines {
     /// Returns a row for each table that a source mirrors or has skipped.
     pub(in crate::script) async fn source_rows(&self) -> Result<RecordBatch> {
         let (catalog, mut rows) =

@@ -33,7 +33,7 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let (scripts, mut notices) = (&self.scripts, Notices::default());
-        let (source, clock) = (scripts.mirror(id), &scripts.node.clock);
+        let (source, clock) = (scripts.pipelines.mirror(id), &scripts.node.clock);
         let (mut reports, mut changes) =
             (source.status.subscribe(), scripts.planner.catalog.changes());
         loop {

@@ -20,7 +20,7 @@ use tokio::task::{Id, JoinSet};
 use super::generation::{Copied, Generation};
 use super::mirror::delete;
 use super::status::{Key, Progress};
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 use crate::script::views::hand_over;
 
 /// How long the files of a replaced generation stay for running queries.
@@ -37,7 +37,7 @@ struct Wanted {
 
 /// The generations of one source.
 pub(super) struct Tables {
-    scripts: Arc<Scripts>,
+    pipelines: Arc<Pipelines>,
     timeline: Arc<Timeline>,
     upstream: Arc<dyn Upstream>,
     source: String,
@@ -86,7 +86,7 @@ fn stored_generations(timeline: &Timeline, source: &str) -> Vec<GenerationId> {
 impl Tables {
     /// Reads the generations that the timeline has of the tables in a catalog.
     pub(super) fn load(
-        scripts: &Arc<Scripts>,
+        pipelines: &Arc<Pipelines>,
         timeline: &Arc<Timeline>,
         upstream: &Arc<dyn Upstream>,
         (source, catalog): (&str, &Catalog),
@@ -104,7 +104,7 @@ impl Tables {
             }
         }
         Ok(Self {
-            scripts: Arc::clone(scripts),
+            pipelines: Arc::clone(pipelines),
             timeline: Arc::clone(timeline),
             upstream: Arc::clone(upstream),
             source: source.to_owned(),
@@ -176,7 +176,7 @@ impl Tables {
     }
 
     fn delay(&mut self, key: Key, error: &Error) {
-        self.paused.insert(key, self.scripts.node.clock.instant() + RETRY_PAUSE);
+        self.paused.insert(key, self.pipelines.node.clock.instant() + RETRY_PAUSE);
         self.delayed.insert(key, error.to_string());
     }
 
@@ -203,7 +203,7 @@ impl Tables {
             Revision::Incompatible(cause) => generation.stop(cause),
             Revision::Extended { subscription, values } => {
                 match generation
-                    .extend((subscription, values), &self.timeline, &self.scripts.node.connectors)
+                    .extend((subscription, values), &self.timeline, &self.pipelines.node.connectors)
                     .await
                 {
                     Err(Error::Invalid(cause)) => generation.stop(cause),
@@ -222,7 +222,7 @@ impl Tables {
                     }
                     ready(Ok(catalog))
                 };
-                self.scripts.planner.change_catalog(ask).await?;
+                self.pipelines.planner.change_catalog(ask).await?;
             }
         }
         Ok(())
@@ -231,8 +231,8 @@ impl Tables {
     /// Brings the generations and the catalog into line. Returns whether a subscription has changed.
     pub(super) async fn reconcile(&mut self) -> Result<bool> {
         self.serve().await?;
-        let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
-        let (wanted, now) = (wanted_in(catalog, &self.source), self.scripts.node.clock.instant());
+        let catalog = &self.pipelines.planner.catalog.snapshot().await?.catalog;
+        let (wanted, now) = (wanted_in(catalog, &self.source), self.pipelines.node.clock.instant());
         self.definition = catalog.source_with_id(&self.source).and_then(|own| own.shared_source());
         let is_wanted = |(table, number): &Key| {
             wanted.get(table).is_some_and(|it| [it.served, it.mirror.newest].contains(number))
@@ -276,7 +276,7 @@ impl Tables {
                 && (now < *self.replaced.entry(key).or_insert(now) + GRACE_PERIOD
                     || self.timeline.is_still_read(&url));
             if !is_wanted(&key) && !is_read {
-                delete(&self.scripts, &self.timeline, &id).await?;
+                delete(&self.pipelines, &self.timeline, &id).await?;
                 self.replaced.remove(&key);
             }
         }
@@ -303,7 +303,8 @@ impl Tables {
             return is_done;
         }
         self.leaving.clone_from(&needless);
-        let (upstream, clock) = (Arc::clone(&self.upstream), Arc::clone(&self.scripts.node.clock));
+        let (upstream, clock) =
+            (Arc::clone(&self.upstream), Arc::clone(&self.pipelines.node.clock));
         self.unsubscribing.spawn(async move {
             let mut ended = Vec::new();
             for table in needless {
@@ -340,7 +341,7 @@ impl Tables {
             }
             let (catalog, table) = (catalog.clone(), Arc::clone(table));
             let kept = self
-                .scripts
+                .pipelines
                 .planner
                 .call(move |planner| columns_in_use(planner, &catalog, &table))
                 .await?;
@@ -368,7 +369,7 @@ impl Tables {
         let consistent = self.generations.iter().filter(|(_, it)| it.is_consistent());
         let consistent: Arc<BTreeMap<_, _>> =
             Arc::new(consistent.map(|(key, it)| (*key, it.table.clone())).collect());
-        let (planner, refusals) = (&self.scripts.planner, Arc::new(Mutex::new(BTreeMap::new())));
+        let (planner, refusals) = (&self.pipelines.planner, Arc::new(Mutex::new(BTreeMap::new())));
         let serve = |catalog: Catalog| {
             let wanted = wanted_in(&catalog, &self.source);
             let due: Vec<_> = wanted

@@ -34,8 +34,9 @@ impl ScriptRun {
         let (mut tables, mut views) = (Vec::new(), Vec::new());
         for relation in shared.catalog.relations().chain(own.temporary.relations()) {
             let Relation::Table(table) = relation else { continue };
-            let is_running =
-                || !scripts.is_out_of_service(&table.name, &shared.catalog, timeline.now());
+            let is_running = || {
+                !scripts.pipelines.is_out_of_service(&table.name, &shared.catalog, timeline.now())
+            };
             match table.materialization() {
                 None => tables.extend(table.managed()),
                 Some(record) if record.served.is_some() && is_running() => {

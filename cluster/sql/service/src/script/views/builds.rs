@@ -29,8 +29,6 @@ pub(crate) struct Views {
     pub(super) have_moved: AtomicBool,
     /// The ids of the drafts whose statements are running.
     pub(super) drafting: Mutex<BTreeSet<String>>,
-    /// Cancelled when the master stops leading.
-    pub(crate) stopped: CancellationToken,
 }
 
 /// The views of the last version of the catalog.

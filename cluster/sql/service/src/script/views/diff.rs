@@ -20,7 +20,8 @@ use super::builds::Build;
 use super::dropped;
 use crate::events::{Events, Stop, show};
 use crate::own_thread::on_own_thread;
-use crate::script::{ScriptRun, Scripts};
+use crate::script::ScriptRun;
+use crate::script::pipelines::Pipelines;
 use crate::subscription::net::NetChanges;
 
 /// The pause before the positions of two views are compared again.
@@ -86,8 +87,9 @@ impl ScriptRun {
                     .ok_or_else(|| dropped(&views[index].name))
             };
             let rows = [rows(0)?, rows(1)?];
-            let [old, new] =
-                [0, 1].map(|index| scripts.positions_of(&timeline, &views[index], &rows[index]));
+            let [old, new] = [0, 1].map(|index| {
+                scripts.pipelines.positions_of(&timeline, &views[index], &rows[index])
+            });
             let differing = match (old?, new?) {
                 (Some(old), Some(new)) => {
                     match old
@@ -109,15 +111,16 @@ impl ScriptRun {
                 .into());
             }
             // Sources that have caught up are at the same position if their barriers come at once.
-            let builds =
-                views.iter().filter_map(|view| scripts.views.served(&view.materialization()?));
+            let builds = views
+                .iter()
+                .filter_map(|view| scripts.pipelines.views.served(&view.materialization()?));
             builds.filter_map(|build| Build::job(&build)).for_each(|job| job.request_checkpoint());
             clock.sleep(PAUSE).await;
         }
     }
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns the positions at which a view has these rows, or `None` if it has moved on.
     fn positions_of(
         &self,

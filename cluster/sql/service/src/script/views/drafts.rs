@@ -22,13 +22,14 @@ use super::stored::StoredBuild;
 use super::{dropped, hand_over};
 use crate::events::{Events, Stop, send, show};
 use crate::quoting::Quoting;
-use crate::script::{ScriptRun, Scripts};
+use crate::script::ScriptRun;
+use crate::script::pipelines::Pipelines;
 
 /// How often a draft starts again because its original has replaced a state file in the meantime.
 const SEEDS_MAX: usize = 5;
 
 /// Marks a draft as having a statement.
-struct Drafting<'a>(&'a Scripts, &'a Materialization);
+struct Drafting<'a>(&'a Pipelines, &'a Materialization);
 
 impl Drop for Drafting<'_> {
     fn drop(&mut self) {
@@ -46,7 +47,8 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let timeline = self.scripts.timeline().await?;
-        let start = Box::pin(self.scripts.start_of(&timeline, draft, keeps_state)).await?;
+        let start =
+            Box::pin(self.scripts.pipelines.start_of(&timeline, draft, keeps_state)).await?;
         let lines =
             start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
         let lines = lines.chain(start.warning.map(|warning| format!("warning: {warning}")));
@@ -66,21 +68,27 @@ impl ScriptRun {
         let (scripts, is_transient) =
             (&self.scripts, draft.draft().is_some_and(|it| it.is_transient));
         let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
-        lock(&scripts.views.drafting).insert(record.id.clone());
-        let _drafting = Drafting(scripts, &record);
+        lock(&scripts.pipelines.views.drafting).insert(record.id.clone());
+        let _drafting = Drafting(&scripts.pipelines, &record);
         let work = async {
             if is_transient {
-                scripts.add_transient(draft).await?;
+                scripts.pipelines.add_transient(draft).await?;
             }
             let audience = self.audience().await;
-            Box::pin(scripts.seed_and_build(draft, &record, keeps_state, &audience, events))
-                .await?;
+            Box::pin(scripts.pipelines.seed_and_build(
+                draft,
+                &record,
+                keeps_state,
+                &audience,
+                events,
+            ))
+            .await?;
             if is_transient { self.apply_draft(&record.id, events).await } else { Ok(()) }
         };
         let done = work.await;
         if done.is_err() {
             // Its reconciler repeats this if it fails.
-            let _ = scripts.discard_draft(&record.id).await;
+            let _ = scripts.pipelines.discard_draft(&record.id).await;
         }
         done
     }
@@ -96,7 +104,7 @@ impl ScriptRun {
         let before = planner.catalog.snapshot().await?;
         let original =
             before.catalog.view_with_id(id).and_then(|draft| before.catalog.original_of(draft));
-        let warnings = original.map(|view| scripts.warnings_about_followers(view));
+        let warnings = original.map(|view| scripts.pipelines.warnings_about_followers(view));
         let audience = &self.audience().await;
         let apply = |catalog: Catalog| {
             let (timeline, id) = (&timeline, id.to_owned());
@@ -105,7 +113,7 @@ impl ScriptRun {
                 let draft = Arc::clone(
                     catalog.view_with_id(&id).filter(|it| it.draft().is_some()).ok_or_else(gone)?,
                 );
-                if let Some(why) = scripts.why_not_current(&draft, audience) {
+                if let Some(why) = scripts.pipelines.why_not_current(&draft, audience) {
                     return Err(Error::Invalid(format!("cannot apply '{}': it {why}", draft.name)));
                 }
                 // A draft that has been rebuilt is a successor already, and cannot become another's.
@@ -135,7 +143,7 @@ impl ScriptRun {
     }
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns whether a view is a draft that has lost the statement which it needs.
     pub(super) fn is_abandoned(&self, view: &TableDefinition, record: &Materialization) -> bool {
         let is_unbuilt = record.served.is_none() && !record.is_suspended;
@@ -198,7 +206,7 @@ impl Scripts {
             if let Some(why) = &start.refusal {
                 return Err(refused(why).into());
             }
-            let stored = StoredBuild { scripts: self, build: &build, timeline: &timeline };
+            let stored = StoredBuild { pipelines: self, build: &build, timeline: &timeline };
             if !Box::pin(start.submit(stored, &timeline)).await? {
                 continue;
             }

@@ -55,17 +55,17 @@ use tokio::sync::MutexGuard;
 pub(crate) use self::builds::Views;
 use self::builds::{Build, Index, url_of};
 use self::reconciler::{ERROR_PAUSE, Reconciler};
-use super::Scripts;
+use super::pipelines::Pipelines;
 use crate::planning::{SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 
-impl Scripts {
+impl Pipelines {
     /// Starts a build's reconciler unless it is running.
     fn reconcile(self: &Arc<Self>, name: &str) -> Arc<Build> {
         self.reconcile_views();
         let start = || {
             let build = Arc::new(Build::new(name));
             let reconciler = Box::pin(Reconciler::run(Arc::clone(self), Arc::clone(&build)));
-            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(reconciler));
+            self.spawn(reconciler);
             build
         };
         Arc::clone(lock(&self.views.builds).entry(name.to_owned()).or_insert_with(start))
@@ -76,7 +76,7 @@ impl Scripts {
         if !self.views.is_watching.swap(true, Ordering::AcqRel) {
             self.mirror_sources();
             let follow = Box::pin(Arc::clone(self).follow_catalog());
-            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(follow));
+            self.spawn(follow);
         }
     }
 

@@ -13,7 +13,7 @@ use super::builds::Report;
 use super::stored::StoredBuild;
 use super::warnings::Lineage;
 use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 use crate::upgrade::view_move::{Move, mark_as_moved};
 
 /// The pause after a move that has not succeeded.
@@ -22,13 +22,13 @@ pub(super) const MOVE_PAUSE: Duration = Duration::from_secs(10);
 impl StoredBuild<'_> {
     /// Tries to move a running build. Its job may be stopped even if that fails.
     pub(super) async fn try_move(self, view: &str, job: &Job) -> Result<()> {
-        let (Scripts { node, planner, views, .. }, name) = (&**self.scripts, &self.build.name);
+        let (Pipelines { node, planner, views, .. }, name) = (&**self.pipelines, &self.build.name);
         let record = node.job_records().read(name).await?;
         let definitions = planner.catalog.parse(record.definitions().catalog.clone()).await?;
         planner.catalog.upgrade().await?;
         // A move holds the files of its inputs, to which another one may have to commit.
         let _alone = views.moving.lock().await;
-        let store = self.scripts.checkpoints_of(name);
+        let store = self.pipelines.checkpoints_of(name);
         if (Move { node, timeline: self.timeline, view, job, store, definitions }).run().await? {
             tracing::info!(view, "a materialized view has moved to the timeline");
         } else {
@@ -42,7 +42,7 @@ impl StoredBuild<'_> {
 
     /// Reads its job record, after marking it if the build has just moved.
     pub(super) async fn record(self) -> Result<JobRecord> {
-        let (records, name) = (self.scripts.node.job_records(), &self.build.name);
+        let (records, name) = (self.pipelines.node.job_records(), &self.build.name);
         let record = records.read(name).await?;
         let is_unmarked = record.submission.as_ref().is_some_and(|submission| {
             let has = |variable| submission.request.variables.contains_key(variable);
@@ -52,14 +52,14 @@ impl StoredBuild<'_> {
             return Ok(record);
         }
         // The last script writes the record until it releases the name.
-        let waited = self.scripts.node.clock.sleep(MOVE_PAUSE);
-        let _claim = self.scripts.jobs.claim(name, &[], waited).await?;
+        let waited = self.pipelines.node.clock.sleep(MOVE_PAUSE);
+        let _claim = self.pipelines.jobs.claim(name, &[], waited).await?;
         records.update(name, |record| mark_as_moved(record, TICKED_VARIABLE)).await?;
         records.read(name).await
     }
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns whether a view or one of its inputs is about to move. Until then, it has no timestamp
     /// in common with its inputs.
     pub(in crate::script) fn is_moving(

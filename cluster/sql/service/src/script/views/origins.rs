@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::maintenance::Maintenance;
-use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::connector::timeline::ManagedScan;
+use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_core::{Error, Result, connector};
 use rainstorm_filesystem::feed::History;
+use rainstorm_filesystem::{MONITOR_INTERVAL, overlap};
 use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::ExecuteRequest;
@@ -20,7 +22,7 @@ use super::builds::url_of;
 use super::warnings::Lineage;
 use super::{job_of, sources_of};
 use crate::events::Stop;
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// The variable of a build's submission that holds its origins, as JSON.
 const VARIABLE: &str = "origins of the view";
@@ -193,7 +195,7 @@ impl Removal {
     }
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns the origins that a new build of a view would have.
     pub(super) async fn origins(
         &self,
@@ -323,6 +325,19 @@ impl Scripts {
         self.running_followers(&view.options).into_iter().map(warning).collect()
     }
 
+    /// Returns the running jobs, other than those of views, that follow the files of a table.
+    pub(in crate::script) fn running_followers(
+        &self,
+        table: &BTreeMap<String, String>,
+    ) -> Vec<String> {
+        let mut running = self.jobs.unfinished().0;
+        running.retain(|job| {
+            !self.views.has_job(&job.script)
+                && job.graph().is_some_and(|graph| follows(&graph, table))
+        });
+        running.iter().map(|job| job.id.as_str().to_owned()).collect()
+    }
+
     /// Returns whether a view cannot follow what a step has done to its table.
     async fn is_cut_off(&self, follower: &Follower, catalog: &Catalog) -> Result<bool> {
         let Follower { url, table, last_removal, .. } = follower;
@@ -374,6 +389,16 @@ impl Scripts {
         }
         Ok(warnings)
     }
+}
+
+/// Returns whether a job follows the files of a table.
+fn follows(graph: &JobGraph, table: &BTreeMap<String, String>) -> bool {
+    let is_ticked = |source: &SourceSpec| ManagedScan::ticked_relation(&source.options).is_some();
+    graph.stages.iter().filter_map(|stage| stage.source.as_ref()).any(|source| {
+        source.options.contains_key(MONITOR_INTERVAL)
+            && overlap(&source.options, table)
+            && !is_ticked(source)
+    })
 }
 
 /// Explains why a view is not rebuilt although there is a `cause` for it.

@@ -7,12 +7,12 @@ use rainstorm_core::Result;
 use rainstorm_planner::catalog::{Catalog, Namespace, TableDefinition};
 
 use super::builds::{Build, Report};
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// How long a statement that removes privileges waits for sinks to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Scripts {
+impl Pipelines {
     /// Returns why a sink must not write now, if it must not.
     pub(super) async fn why_forbidden(
         &self,

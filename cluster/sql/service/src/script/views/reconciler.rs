@@ -24,7 +24,7 @@ use super::retry::{Retry, Since};
 use super::stored::StoredBuild;
 use super::wait::Wait;
 use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// The pause after a step that has failed.
 pub(super) const ERROR_PAUSE: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ const GRACE_PERIOD: Duration = Duration::from_mins(10);
 const AT_ONCE: Wait = Wait::Until(Instant::MIN);
 
 pub(super) struct Reconciler {
-    scripts: Arc<Scripts>,
+    pipelines: Arc<Pipelines>,
     build: Arc<Build>,
     timeline: Arc<Timeline>,
     /// The job, until its end has been handled, and the timestamp at which it was started.
@@ -57,9 +57,9 @@ pub(super) struct Reconciler {
 }
 
 impl Reconciler {
-    fn new(scripts: Arc<Scripts>, build: Arc<Build>, timeline: Arc<Timeline>) -> Self {
+    fn new(pipelines: Arc<Pipelines>, build: Arc<Build>, timeline: Arc<Timeline>) -> Self {
         Self {
-            scripts,
+            pipelines,
             build,
             timeline,
             job: None,
@@ -74,9 +74,9 @@ impl Reconciler {
     }
 
     /// Opens the timeline, and then reconciles the build until it has been removed.
-    pub(super) async fn run(scripts: Arc<Scripts>, build: Arc<Build>) {
+    pub(super) async fn run(pipelines: Arc<Pipelines>, build: Arc<Build>) {
         let timeline = loop {
-            let error = match Box::pin(scripts.runner.timeline().open()).await {
+            let error = match Box::pin(pipelines.runner.timeline().open()).await {
                 Ok(timeline) => break timeline,
                 Err(error) => error,
             };
@@ -86,9 +86,9 @@ impl Reconciler {
                 build.report.send_replace(Report::Failed(failed));
                 lock(&build.notes).is_awaited = false;
             }
-            scripts.node.clock.sleep(ERROR_PAUSE).await;
+            pipelines.node.clock.sleep(ERROR_PAUSE).await;
         };
-        Self::new(scripts, build, timeline).take_steps().await;
+        Self::new(pipelines, build, timeline).take_steps().await;
     }
 
     async fn take_steps(mut self) {
@@ -96,7 +96,7 @@ impl Reconciler {
             // An idle reconciler does not hold the large future of a step.
             let outcome = Box::pin(self.step()).await;
             lock(&self.build.notes).retried_error = None;
-            let pause = Wait::Until(self.scripts.node.clock.instant() + ERROR_PAUSE);
+            let pause = Wait::Until(self.pipelines.node.clock.instant() + ERROR_PAUSE);
             let wait = match outcome {
                 Ok(ControlFlow::Break(())) => break,
                 Ok(ControlFlow::Continue(wait)) => wait,
@@ -106,14 +106,14 @@ impl Reconciler {
                     pause
                 }
             };
-            wait.run(&self.scripts.node.clock, &self.build, &self.timeline).await;
+            wait.run(&self.pipelines.node.clock, &self.build, &self.timeline).await;
         }
-        lock(&self.scripts.views.builds).remove(&self.build.name);
+        lock(&self.pipelines.views.builds).remove(&self.build.name);
         self.build.removed.cancel();
     }
 
     fn stored(&self) -> StoredBuild<'_> {
-        StoredBuild { scripts: &self.scripts, build: &self.build, timeline: &self.timeline }
+        StoredBuild { pipelines: &self.pipelines, build: &self.build, timeline: &self.timeline }
     }
 
     /// Publishes a report, after telling the timeline whether readers should wait for the build.
@@ -128,7 +128,7 @@ impl Reconciler {
             let job_id = &self.build.name;
             tracing::warn!(job_id, error, "a materialized view has failed; retrying");
         }
-        self.retry.failed(self.scripts.node.clock.instant());
+        self.retry.failed(self.pipelines.node.clock.instant());
         let checkpoint = self.timeline.checkpoint(&self.build.url);
         let checkpoint = checkpoint.map_or(0, |checkpoint| checkpoint.number);
         self.report(Report::Failed(Failed { error, at, checkpoint }));
@@ -137,10 +137,10 @@ impl Reconciler {
 
     async fn step(&mut self) -> Result<ControlFlow<(), Wait>> {
         let (snapshot, role) = {
-            let index = self.scripts.view_index().await?;
+            let index = self.pipelines.view_index().await?;
             (Arc::clone(&index.snapshot), index.role_of(&self.build))
         };
-        let now = self.scripts.node.clock.instant();
+        let now = self.pipelines.node.clock.instant();
         let role =
             after_handovers(&self.timeline, &self.build.url, role, &snapshot.catalog).await?;
         let is_read = self.timeline.is_still_read(&self.build.url);
@@ -150,8 +150,8 @@ impl Reconciler {
             return Ok(ControlFlow::Continue(Wait::Catalog));
         }
         let wait = match role {
-            Role::Newest(view, record) if self.scripts.is_abandoned(&view, &record) => {
-                self.scripts.discard_draft(&record.id).await.map(|()| Wait::Catalog)?
+            Role::Newest(view, record) if self.pipelines.is_abandoned(&view, &record) => {
+                self.pipelines.discard_draft(&record.id).await.map(|()| Wait::Catalog)?
             }
             Role::Newest(view, record) if !record.is_suspended => {
                 self.reconfigure(&view, &record, &snapshot.catalog).await?;
@@ -185,7 +185,7 @@ impl Reconciler {
 
     /// Stops the job of a sink whose owner may not read its input, and returns whether that is the case.
     async fn is_forbidden(&mut self, view: &TableDefinition, catalog: &Catalog) -> Result<bool> {
-        let why = self.scripts.why_forbidden(view, catalog).await?;
+        let why = self.pipelines.why_forbidden(view, catalog).await?;
         let was_forbidden = matches!(self.build.report(), Report::Forbidden(_));
         match &why {
             Some(why) if was_forbidden => self.report(Report::Forbidden(why.clone())),
@@ -264,7 +264,7 @@ impl Reconciler {
             {
                 let suspend = |it: &mut Materialization| it.is_suspended = true;
                 return self
-                    .scripts
+                    .pipelines
                     .change_view((&view.name, &record.id), suspend)
                     .await
                     .map(|_| Wait::Catalog);
@@ -307,7 +307,7 @@ impl Reconciler {
             (true, true) => Since::Awaited,
         });
         let wait = Wait::Retry(due, (!has_changed).then_some(failed.at));
-        (self.scripts.node.clock.instant() < due).then_some(wait)
+        (self.pipelines.node.clock.instant() < due).then_some(wait)
     }
 
     /// Serves the build once a published checkpoint includes the backlog of its inputs.
@@ -322,7 +322,7 @@ impl Reconciler {
             return Ok(AT_ONCE);
         }
         let has_worked = freshness.as_of_ms.is_some()
-            || matches!(self.build.report(), Report::Failed(failed) if self.scripts.has_recovered(&self.build, &failed));
+            || matches!(self.build.report(), Report::Failed(failed) if self.pipelines.has_recovered(&self.build, &failed));
         if has_worked {
             self.retry.worked();
             self.report(Report::Active);
@@ -339,7 +339,7 @@ impl Reconciler {
             && let Some(graph) = job.graph()
             && let Some(manifest) = self.stored().checkpoint(published).await?
         {
-            let context = &self.scripts.node.connectors;
+            let context = &self.pipelines.node.connectors;
             let followed =
                 self.inputs.as_ref().map_or_else(|| record.followed.clone(), Inputs::names);
             if self.backlog.is_read_by(&manifest, &graph, &followed, context).await? {
@@ -362,7 +362,7 @@ impl Reconciler {
         view: &str,
         changes: watch::Receiver<()>,
     ) -> Result<Wait> {
-        let clock = Arc::clone(&self.scripts.node.clock);
+        let clock = Arc::clone(&self.pipelines.node.clock);
         if clock.instant() < self.next_move {
             return Ok(Wait::Until(self.next_move));
         }
@@ -389,7 +389,7 @@ impl Reconciler {
     async fn serve(&self, view: &TableDefinition, record: &Materialization) -> Result<()> {
         if record.served != Some(record.build) {
             let serve = |it: &mut Materialization| it.served = it.served.max(Some(record.build));
-            self.scripts.change_view((&view.name, &record.id), serve).await?;
+            self.pipelines.change_view((&view.name, &record.id), serve).await?;
         }
         Ok(())
     }
@@ -405,7 +405,7 @@ impl Reconciler {
         let why = if view.is_sink() && record.served.is_some() {
             Some(format!("{cause}; to write all rows again, drop the sink and create it again"))
         } else {
-            let lost = Box::pin(self.scripts.lost_history(view, record, catalog)).await?;
+            let lost = Box::pin(self.pipelines.lost_history(view, record, catalog)).await?;
             lost.map(|lost| not_rebuilt(&view.name, cause, &lost))
         };
         if let Some(why) = why {
@@ -417,7 +417,7 @@ impl Reconciler {
         }
         tracing::info!(view = view.name, cause, "rebuilding a materialized view");
         let advance = |it: &mut Materialization| it.build = it.build.max(record.build + 1);
-        self.scripts.change_view((&view.name, &record.id), advance).await.map(|_| Wait::Catalog)
+        self.pipelines.change_view((&view.name, &record.id), advance).await.map(|_| Wait::Catalog)
     }
 
     /// Returns why the build cannot continue from what is stored, if it cannot.
@@ -439,7 +439,7 @@ impl Reconciler {
             return Ok(has_rows.then(|| "its job has been removed".to_owned()));
         }
         if self.inputs.is_none() {
-            let catalog = &self.scripts.planner.catalog;
+            let catalog = &self.pipelines.planner.catalog;
             let bound = catalog.parse(stored.definitions().catalog.clone()).await?;
             let is_ticked = has(TICKED_VARIABLE) == Some(true);
             self.inputs =
@@ -454,7 +454,7 @@ impl Reconciler {
         }
         let Some(inputs) = &self.inputs else { return Ok(None) };
         let latest = self.stored().checkpoint(u64::MAX).await?;
-        let lost = inputs.lost(latest.as_ref(), &self.scripts.node.connectors).await?;
+        let lost = inputs.lost(latest.as_ref(), &self.pipelines.node.connectors).await?;
         Ok(lost.map(|table| format!("the changes of '{table}' cannot be followed")))
     }
 
@@ -466,7 +466,7 @@ impl Reconciler {
         catalog: &Catalog,
         is_new: bool,
     ) -> Result<()> {
-        self.retry.started(self.scripts.node.clock.instant());
+        self.retry.started(self.pipelines.node.clock.instant());
         if is_new {
             self.inputs = Some(Box::pin(self.stored().submit(view, record, catalog)).await?);
         }
@@ -478,7 +478,7 @@ impl Reconciler {
 
     async fn suspend(&mut self) -> Result<Wait> {
         self.job = None;
-        let is_running = !self.scripts.jobs.running_inserts(&self.build.name).is_empty();
+        let is_running = !self.pipelines.jobs.running_inserts(&self.build.name).is_empty();
         if is_running || self.build.report() != Report::Suspended {
             self.stored().stop().await?;
             self.report(Report::Suspended);

@@ -30,7 +30,7 @@ use super::{dropped, relation_of_newest};
 use crate::events::Stop;
 use crate::own_thread::on_own_thread;
 use crate::planning::Planned;
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 
 /// The size in memory of the derived rows of one state file.
 const FILE_BYTES: usize = 16 << 20;
@@ -75,7 +75,7 @@ struct Candidate {
     added: Vec<String>,
 }
 
-impl Scripts {
+impl Pipelines {
     /// Decides what a draft takes over from its original.
     pub(super) async fn start_of(
         self: &Arc<Self>,
@@ -90,7 +90,7 @@ impl Scripts {
         let original =
             Box::pin(self.original(timeline, catalog.original_of(draft).ok_or_else(gone)?)).await?;
         let build = Build::new(&record.build_name(record.build));
-        let stored = StoredBuild { scripts: self, build: &build, timeline };
+        let stored = StoredBuild { pipelines: self, build: &build, timeline };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
         let mut best: Option<Candidate> = None;
         for choices in choices_for(original.checkpoint.as_ref(), keeps_state) {
@@ -233,7 +233,7 @@ impl Start {
             self.seed.take().zip(self.held.as_ref())
         {
             let (files, directory) =
-                (&stored.scripts.node.files, seed_directory(&stored.build.name));
+                (&stored.pipelines.node.files, seed_directory(&stored.build.name));
             for (number, place) in manifest.state.iter_mut().enumerate() {
                 let StatePlace::File { path, .. } = place else { continue };
                 let copy = directory.clone().join(format!("{number}.state"));
@@ -247,10 +247,10 @@ impl Start {
                 *path = copy.to_string();
             }
             for rows in derived {
-                let (scripts, timeline) = (Arc::clone(stored.scripts), Arc::clone(timeline));
+                let (pipelines, timeline) = (Arc::clone(stored.pipelines), Arc::clone(timeline));
                 let prefix = directory.clone().join(format!("derived-{}", manifest.state.len()));
                 let target =
-                    Target { scripts, timeline, relation: Arc::clone(&self.relation), prefix };
+                    Target { pipelines, timeline, relation: Arc::clone(&self.relation), prefix };
                 manifest.state.extend(on_own_thread(target.write(rows, held.rows.clone())).await?);
             }
             let path = directory.join("manifest.json");
@@ -268,7 +268,7 @@ impl Start {
 
 /// Where derived rows go.
 struct Target {
-    scripts: Arc<Scripts>,
+    pipelines: Arc<Pipelines>,
     timeline: Arc<Timeline>,
     /// The relation of the draft.
     relation: Arc<Definition>,
@@ -279,7 +279,7 @@ struct Target {
 impl Target {
     /// Derives rows from those of the original. Returns the state files that have them, if any.
     async fn write(self, derived: DerivedRows, original: Snapshot) -> Result<Vec<StatePlace>> {
-        let context = &self.scripts.node.connectors;
+        let context = &self.pipelines.node.connectors;
         let (mut stored, mut places) =
             (original.read(&original.relation.schema, context), Vec::new());
         let (mut parts, mut batches) = (PartWriter::new(&self.relation, context), Vec::new());
@@ -298,7 +298,7 @@ impl Target {
                     format!("{}-{}.state", self.prefix, places.len()),
                     file.content_length() as u64,
                 );
-                let written = self.scripts.node.files.put(&Path::from(path.as_str()), file).await;
+                let written = self.pipelines.node.files.put(&Path::from(path.as_str()), file).await;
                 written.map_err(|error| Error::storage("write the state of a view", error))?;
                 places.push(StatePlace::File { path, size_bytes });
             }

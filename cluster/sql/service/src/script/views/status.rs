@@ -17,7 +17,7 @@ use super::builds::{Build, Failed, Report, url_of};
 use super::warnings::Lineage;
 use crate::planning::RESTORED_VARIABLE;
 use crate::quoting::Quoting;
-use crate::script::Scripts;
+use crate::script::pipelines::Pipelines;
 use crate::upgrade;
 
 /// The state of a materialized view.
@@ -126,7 +126,7 @@ pub(in crate::script) fn sink_columns() -> SchemaRef {
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns the rows of SHOW SINKS, for the sinks with these ids.
     pub(in crate::script) async fn sink_rows(
         &self,

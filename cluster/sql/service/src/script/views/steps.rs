@@ -20,8 +20,9 @@ use super::origins::advice;
 use super::warnings::Lineage;
 use crate::events::{Events, Stop, send};
 use crate::quoting::Quoting;
+use crate::script::ScriptRun;
 use crate::script::notices::Notices;
-use crate::script::{ScriptRun, Scripts};
+use crate::script::pipelines::{Pipelines, resigned};
 use crate::statements::Listing;
 
 /// How long a statement waits before it is listed as a job, which can then be cancelled.
@@ -42,9 +43,8 @@ impl ScriptRun {
         let (scripts, rows_out) = (&self.scripts, &AtomicU64::new(0));
         let work = async {
             let audience = self.audience().await;
-            let apply = Box::pin(scripts.apply(step, &audience, events));
-            let done = scripts.views.stopped.run_until_cancelled(apply).await;
-            let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
+            let apply = Box::pin(scripts.pipelines.apply(step, &audience, events));
+            let done = scripts.pipelines.stopped.run_until_cancelled(apply).await;
             done.ok_or_else(resigned)??;
             if step.action == ViewAction::Resume {
                 Box::pin(self.await_writes(&step.name)).await?;
@@ -80,7 +80,7 @@ impl ScriptRun {
     }
 }
 
-impl Scripts {
+impl Pipelines {
     pub(super) async fn apply(
         self: &Arc<Self>,
         step: &ViewStep,

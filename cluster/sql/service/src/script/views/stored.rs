@@ -22,8 +22,7 @@ use super::builds::{Build, Report};
 use super::inputs::Inputs;
 use super::job_of;
 use crate::planning::VIEW_VARIABLE;
-use crate::script::Scripts;
-use crate::script::resume::resume;
+use crate::script::pipelines::Pipelines;
 use crate::upgrade;
 
 /// The settings that ALTER MATERIALIZED VIEW changes.
@@ -36,7 +35,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The job record, the checkpoints and the rows of a build.
 #[derive(Clone, Copy)]
 pub(super) struct StoredBuild<'a> {
-    pub(super) scripts: &'a Arc<Scripts>,
+    pub(super) pipelines: &'a Arc<Pipelines>,
     pub(super) build: &'a Build,
     pub(super) timeline: &'a Arc<Timeline>,
 }
@@ -53,7 +52,8 @@ impl<'a> StoredBuild<'a> {
             let checkpoint = timeline.checkpoint(&self.build.url);
             return checkpoint.map(|it| Manifest::from_json(&it.manifest)).transpose();
         }
-        upgrade::views::checkpoint(&self.scripts.checkpoints_of(&self.build.name), published).await
+        upgrade::views::checkpoint(&self.pipelines.checkpoints_of(&self.build.name), published)
+            .await
     }
 
     /// Returns whether an earlier job may have given it rows.
@@ -72,7 +72,7 @@ impl<'a> StoredBuild<'a> {
         self.release_earlier_builds(record).await?;
         // The job reports a log that cannot be reached. Without origins, a rebuild is refused more
         // often than necessary.
-        let origins = Box::pin(self.scripts.origins(view, record, catalog)).await;
+        let origins = Box::pin(self.pipelines.origins(view, record, catalog)).await;
         origins.unwrap_or_default().record_in(&mut request);
         self.store(&definitions, request).await?;
         Inputs::new(record, &definitions, true)
@@ -86,7 +86,7 @@ impl<'a> StoredBuild<'a> {
         catalog: &Catalog,
     ) -> Result<(Catalog, ExecuteRequest)> {
         let removals =
-            Inputs::new(record, catalog, true)?.removals(&self.scripts.node.connectors).await?;
+            Inputs::new(record, catalog, true)?.removals(&self.pipelines.node.connectors).await?;
         Ok(job_of(view, record, catalog, &removals))
     }
 
@@ -101,7 +101,7 @@ impl<'a> StoredBuild<'a> {
                 stored.set_definitions(Definitions { catalog, ..Definitions::default() });
             }
         };
-        self.scripts.node.job_records().update(&self.build.name, submit).await.map(drop)
+        self.pipelines.node.job_records().update(&self.build.name, submit).await.map(drop)
     }
 
     /// Gives a submitted job the settings and the external tables that the catalog has now. Returns whether
@@ -112,7 +112,7 @@ impl<'a> StoredBuild<'a> {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<bool> {
-        let (Scripts { jobs, node, planner, .. }, name) = (&**self.scripts, &self.build.name);
+        let (Pipelines { jobs, node, planner, .. }, name) = (&**self.pipelines, &self.build.name);
         let stored = self.record().await?;
         let submission = stored
             .submission
@@ -144,7 +144,7 @@ impl<'a> StoredBuild<'a> {
     /// Releases what the earlier builds of the view hold in other systems, once they have stopped.
     /// They never run again, and the new build may need a replication slot of the same name.
     async fn release_earlier_builds(self, record: &Materialization) -> Result<()> {
-        let Scripts { jobs, node, views, .. } = &**self.scripts;
+        let Pipelines { jobs, node, views, .. } = &**self.pipelines;
         let is_earlier = |name: &str| {
             let (id, build) = name.rsplit_once('-').unwrap_or_default();
             id == record.id && build.parse::<u64>().is_ok_and(|build| build < record.build)
@@ -166,7 +166,7 @@ impl<'a> StoredBuild<'a> {
 
     /// Starts the submitted job from its last checkpoint, or adopts its tasks.
     pub(super) async fn resume(self) -> Result<Arc<Job>> {
-        let (Scripts { jobs, node, views, .. }, name) = (&**self.scripts, &self.build.name);
+        let (Pipelines { jobs, node, views, .. }, name) = (&**self.pipelines, &self.build.name);
         if let Some(job) = jobs.running_inserts(name).pop() {
             views.note_job(&job);
             return Ok(job);
@@ -184,7 +184,8 @@ impl<'a> StoredBuild<'a> {
         };
         node.job_records().update(name, restart).await?;
         let mut started = self.build.job.subscribe();
-        resume(self.scripts, name).await.inspect_err(|it| jobs.suspend(name, &it.to_string()))?;
+        let resumed = self.pipelines.resume_script(name).await;
+        resumed.inspect_err(|error| jobs.suspend(name, &error.to_string()))?;
         let script_ended = async {
             if jobs.claim(name, &[], pending()).await.is_err() {
                 pending::<()>().await;
@@ -203,7 +204,7 @@ impl<'a> StoredBuild<'a> {
 
     /// Copies the last checkpoint from the timeline to the store, from which jobs are resumed.
     async fn catch_up(self) -> Result<()> {
-        let store = self.scripts.checkpoints_of(&self.build.name);
+        let store = self.pipelines.checkpoints_of(&self.build.name);
         if let Some(checkpoint) = self.timeline.checkpoint(&self.build.url) {
             store.catch_up(&checkpoint.manifest).await?;
         }
@@ -219,7 +220,7 @@ impl<'a> StoredBuild<'a> {
 
     /// Stops the job, so that no leader resumes it.
     pub(super) async fn stop(self) -> Result<()> {
-        let (Scripts { jobs, node, .. }, name) = (&**self.scripts, &self.build.name);
+        let (Pipelines { jobs, node, .. }, name) = (&**self.pipelines, &self.build.name);
         for job in jobs.running_inserts(name) {
             job.send(Message::Cancel);
             job.ended().await;
@@ -239,7 +240,7 @@ impl<'a> StoredBuild<'a> {
 
     /// Deletes the rows, and then the job, by which the next leader would find them.
     pub(super) async fn remove(self) -> Result<()> {
-        let (Scripts { jobs, node, runner, .. }, name) = (&**self.scripts, &self.build.name);
+        let (Pipelines { jobs, node, runner, .. }, name) = (&**self.pipelines, &self.build.name);
         let _claim = jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?;
         self.timeline.remove(&self.build.url).await?;
         let deleted = node.files.delete_stream(self.files()).try_collect::<Vec<_>>().await;
@@ -252,6 +253,6 @@ impl<'a> StoredBuild<'a> {
 
     fn files(self) -> BoxStream<'static, object_store::Result<Path>> {
         let directory = Path::from(Materialization::DIRECTORY).join(&*self.build.name);
-        self.scripts.node.files.list(Some(&directory)).map_ok(|file| file.location).boxed()
+        self.pipelines.node.files.list(Some(&directory)).map_ok(|file| file.location).boxed()
     }
 }

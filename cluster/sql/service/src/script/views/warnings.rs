@@ -23,8 +23,9 @@ use super::sources_of;
 use super::status::Fault;
 use crate::events::{Events, Stop, send};
 use crate::quoting::Quoting;
+use crate::script::ScriptRun;
+use crate::script::pipelines::Pipelines;
 use crate::script::sources::SourceFault;
-use crate::script::{ScriptRun, Scripts};
 
 /// How long beyond its freshness the job of a view may be restarting before readers are warned.
 const RESTART_MS_MAX: i64 = 30_000;
@@ -104,7 +105,7 @@ impl Reads {
     }
 }
 
-impl Scripts {
+impl Pipelines {
     /// Returns the warning for a reader of a view whose rows are out of date, or were computed with
     /// faults that have been corrected since. `user` is the reader's identity.
     pub(in crate::script) async fn staleness(
@@ -113,7 +114,7 @@ impl Scripts {
         user: Option<&str>,
     ) -> Option<String> {
         let warning = self.staleness_for(lineage, &Audience::default()).await?;
-        let audience = self.audience(user).boxed().await;
+        let audience = self.planner.audience(user).boxed().await;
         if !audience.is_restricted() {
             return Some(warning);
         }
@@ -296,12 +297,12 @@ impl ScriptRun {
             && let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await
         {
             let names = reads.names(&snapshot.catalog);
-            self.scripts.reconcile_if_behind(&names, &snapshot.catalog).boxed().await;
+            self.scripts.pipelines.reconcile_if_behind(&names, &snapshot.catalog).boxed().await;
             views.extend(names.into_iter().map(|name| (name, false)));
         }
         // A failed view may recover while the step waits for it, and another may fail.
         self.warn_of_stale(&mut views, false, events).await?;
-        if let Err(error) = self.scripts.before_removal(&mut removal).boxed().await {
+        if let Err(error) = self.scripts.pipelines.before_removal(&mut removal).boxed().await {
             tracing::warn!(%error, "cannot find the views that follow a table");
         }
         let done = tokio::select! {
@@ -309,7 +310,7 @@ impl ScriptRun {
             Err(stop) = self.keep_warning(&mut views, events), if is_unbounded => return Err(stop),
         };
         done.and(self.warn_of_stale(&mut views, true, events).await)?;
-        let stale = self.scripts.after_removal(removal).await;
+        let stale = self.scripts.pipelines.after_removal(removal).await;
         for warning in stale.unwrap_or_else(|it| vec![format!("cannot check the views: {it}")]) {
             send(events, Event::Warning(warning)).await?;
         }
@@ -326,11 +327,11 @@ impl ScriptRun {
         for (name, was_stale) in views {
             let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await else { break };
             let lineage = Lineage::of(&snapshot.catalog, name);
-            if !includes_failed && self.scripts.has_failed(&lineage) {
+            if !includes_failed && self.scripts.pipelines.has_failed(&lineage) {
                 continue;
             }
             let user = self.user.as_ref().map(|user| user.identity.as_str());
-            let warning = self.scripts.staleness(&lineage, user).await;
+            let warning = self.scripts.pipelines.staleness(&lineage, user).await;
             let is_news = !std::mem::replace(was_stale, warning.is_some());
             if let Some(warning) = warning.filter(|_| is_news) {
                 send(events, Event::Warning(warning)).await?;
