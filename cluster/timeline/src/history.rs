@@ -90,7 +90,7 @@ impl Timeline {
     /// on what else happens to keep changes.
     fn earliest(&self, relation: &Relation) -> Timestamp {
         let stored = &relation.stored;
-        let known = stored.lost_until.max(stored.since());
+        let known = stored.lost_until.max(stored.switched());
         let Some(history) = stored.history else {
             let since = if stored.has_owner() { known } else { relation.known_since };
             return known.max(since).max(stored.changed);
@@ -112,10 +112,10 @@ impl Timeline {
         }
         let kind = if stored.view.is_some() { "MATERIALIZED VIEW" } else { "TABLE" };
         let cause = match stored.history {
-            _ if earliest == stored.since() && stored.view.is_none() => {
+            _ if earliest == stored.switched() && stored.view.is_none() => {
                 "its source copied it again then".to_owned()
             }
-            _ if earliest == stored.since() => "it was rebuilt or replaced then".to_owned(),
+            _ if earliest == stored.switched() => "it was rebuilt or replaced then".to_owned(),
             Some(_) if relation.is_history_full => {
                 "its history has reached the limit of its size".to_owned()
             }

@@ -11,14 +11,17 @@
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
 //! - `written`: the rows that have been written while transactions are open, without I/O
 //! - `keyed`: the keyed store, a cache of rows
-//! - `log`: stores records and states
+//! - `group`: divides the commits of one record among its timestamps, without I/O
+//! - `log`, `encoding`: store records and summaries
 //! - `state`: what the records add up to, without I/O
 //! - `schedule`: which relations are exact at which timestamps, and when views tick, without I/O
 #![doc(hidden)]
 
 mod caching;
+mod encoding;
 mod files;
 mod follow;
+mod group;
 mod history;
 mod keyed;
 mod lead;

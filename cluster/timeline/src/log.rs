@@ -16,17 +16,14 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::backoff::Backoff;
-use rainstorm_base::format::Format;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, Result};
 use rainstorm_sdfs::{FsError, FsErrorKind, using_reserve};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
+use crate::encoding::{self, Document, decode_object, encode};
 use crate::state::record::{Record, Summary};
 
-pub(crate) const FORMAT: Format = Format::new("timeline", 3);
 const DIRECTORY: &str = "catalog/_timeline";
 /// How many records are read at once.
 const READS_AT_ONCE: usize = 64;
@@ -57,15 +54,16 @@ impl Log {
     }
 
     /// Reads the log and fences the earlier leaders. Returns the summary that includes the fence, and
-    /// the number of records that the stored summary lacks.
-    pub(crate) async fn open(&self, term: u64) -> Result<(Summary, u64)> {
+    /// the number of records that the stored summary lacks. The fence has this version of the format, unless
+    /// the log already has a later one.
+    pub(crate) async fn open(&self, term: u64, version: u32) -> Result<(Summary, u64)> {
         for _ in 0..OPENINGS_MAX {
             let stored = self.summary().await?.map(|(summary, _)| summary);
             let mut summary = stored.unwrap_or_default();
             let first = summary.next_record;
             let is_complete = self.replay(&mut summary).await?;
             if is_complete {
-                self.fence(&mut summary, term).await?;
+                self.fence(&mut summary, term, version).await?;
             }
             // If another leader has stored a summary meanwhile, a record may have been missing only
             // because it was deleted, or a third leader's fence may have taken its place.
@@ -77,7 +75,6 @@ impl Log {
             if !is_complete {
                 return Err(unreadable(format!("record {next} is missing; restore a backup")));
             }
-            summary.version = FORMAT.version();
             return Ok((summary, next - first));
         }
         Err(superseded())
@@ -95,14 +92,14 @@ impl Log {
     }
 
     /// Appends a fence after any records that the former leader still writes.
-    async fn fence(&self, summary: &mut Summary, term: u64) -> Result<()> {
+    async fn fence(&self, summary: &mut Summary, term: u64, version: u32) -> Result<()> {
         loop {
             if summary.term > term {
                 return Err(superseded());
             }
             let at = Timestamp::from_ms(self.clock.now_ms()).max(Timestamp(summary.at.0 + 1));
-            let (version, number) = (FORMAT.version(), summary.next_record);
-            let fence = Record { version, term, at, is_fence: true, entries: Vec::new() };
+            let (version, number) = (version.max(summary.version), summary.next_record);
+            let fence = Record { version, term, at, is_fence: true, ..Record::default() };
             let body = encode(&fence)?;
             // Reads need the timeline too, and so does the DROP that frees space.
             match using_reserve(self.create(number, body)).await {
@@ -158,7 +155,10 @@ impl Log {
         let (path, size) = (summary_path(), body.len());
         let mode = match self.read(&path).await? {
             None => PutMode::Create,
-            Some((stored, _)) if decode::<Extent>(&stored)?.next_record >= summary.next_record => {
+            Some((stored, _))
+                if decode_object::<Extent>(&stored).map_err(unreadable)?.next_record
+                    >= summary.next_record =>
+            {
                 return Ok(size);
             }
             Some((_, version)) => PutMode::Update(version),
@@ -214,13 +214,8 @@ struct Extent {
     next_record: u64,
 }
 
-pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    let json = serde_json::to_vec(value);
-    json.map(Bytes::from).map_err(|error| Error::Internal(format!("encode changes: {error}")))
-}
-
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
-    FORMAT.decode(body).map_err(unreadable)
+fn decode<T: Document>(body: &[u8]) -> Result<T> {
+    encoding::decode(body).map_err(unreadable)
 }
 
 fn unreadable(reason: impl std::fmt::Display) -> Error {

@@ -397,7 +397,7 @@ mod tests {
 
     fn apply(state: &mut State, url: &str, entry: Entry) {
         let (at, entries) = (state.schedule.begin_record(0), vec![(url.to_owned(), entry)]);
-        state.apply(Record { version: 1, term: 1, at, is_fence: false, entries });
+        state.apply(Record { version: 1, term: 1, at, entries, ..Record::default() });
     }
 
     /// Returns a state with a table whose files have got one change of this size.

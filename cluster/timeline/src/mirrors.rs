@@ -9,7 +9,8 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_filesystem::managed::{Part, Snapshot};
 
-use crate::state::record::Entry;
+use crate::state::record::{Entries, Entry};
+use crate::state::relation::Handle;
 use crate::timeline::Timeline;
 
 /// What a shared source commits to one of its relations.
@@ -39,7 +40,32 @@ impl Timeline {
     /// # Errors
     /// As [`write`](Self::write).
     pub async fn write_mirror(self: &Arc<Self>, writes: Vec<MirrorWrite>) -> Result<Timestamp> {
-        let (mut entries, mut handles) = (Vec::new(), Vec::new());
+        self.write_mirror_steps(vec![writes]).await
+    }
+
+    /// Like [`write_mirror`](Self::write_mirror), for writes at consecutive timestamps. One record has all
+    /// of them. Returns the last timestamp. Before [version 4](Self::uses_version_4), they share it.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn write_mirror_steps(
+        self: &Arc<Self>,
+        steps: Vec<Vec<MirrorWrite>>,
+    ) -> Result<Timestamp> {
+        let (mut entries, mut handles) = (Vec::with_capacity(steps.len()), Vec::new());
+        for writes in steps {
+            entries.push(self.mirror_entries(writes, &mut handles).await?);
+        }
+        self.commit_steps(entries, handles).await
+    }
+
+    /// Returns the entries of one timestamp, and collects the handles of their relations.
+    async fn mirror_entries(
+        self: &Arc<Self>,
+        writes: Vec<MirrorWrite>,
+        handles: &mut Vec<Arc<Handle>>,
+    ) -> Result<Entries> {
+        let mut entries = Vec::new();
         for MirrorWrite { relation, parts, state, ends } in writes {
             let handle = self.load(&relation).await?;
             let define = self.with(&handle.url, |known| {
@@ -61,6 +87,6 @@ impl Timeline {
             entries.extend(own.into_iter().flatten().map(|entry| (handle.url.clone(), entry)));
             handles.push(handle);
         }
-        self.commit(entries, handles).await
+        Ok(entries)
     }
 }

@@ -10,13 +10,14 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::log::superseded;
-use crate::timeline::{FileFollowers, Timeline};
+use crate::timeline::{FileFollowers, IsUpgrading, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
 pub struct Opener {
     store: Arc<dyn ObjectStore>,
     context: ConnectorContext,
     term: u64,
+    is_upgrading: IsUpgrading,
     timeline: OnceCell<Arc<Timeline>>,
     file_followers: Arc<FileFollowers>,
     /// Runs the timeline's tasks, whichever thread opens it.
@@ -31,12 +32,23 @@ impl std::fmt::Debug for Opener {
 }
 
 impl Opener {
-    /// Creates the opener of a term.
+    /// Creates the opener of a term, in a cluster whose members all run this release.
     pub fn new(store: &Arc<dyn ObjectStore>, context: &ConnectorContext, term: u64) -> Arc<Self> {
+        Self::in_cluster(store, context, term, || false)
+    }
+
+    /// Like [`new`](Self::new). `is_upgrading` returns whether a member runs release 0.3.
+    pub fn in_cluster(
+        store: &Arc<dyn ObjectStore>,
+        context: &ConnectorContext,
+        term: u64,
+        is_upgrading: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Arc<Self> {
         Arc::new(Self {
             store: Arc::clone(store),
             context: context.clone(),
             term,
+            is_upgrading: Arc::new(is_upgrading),
             timeline: OnceCell::new(),
             file_followers: Arc::default(),
             runtime: Handle::current(),
@@ -59,6 +71,7 @@ impl Opener {
                     &this.store,
                     &this.context,
                     this.term,
+                    &this.is_upgrading,
                     &this.file_followers,
                     &this.stopped,
                 )

@@ -58,16 +58,17 @@ impl Timeline {
     /// # Errors
     /// If the record cannot be stored.
     pub async fn succeed(&self, predecessor: &str, successor: &str) -> Result<()> {
-        let (earlier, history) = {
+        let (earlier, identity, history) = {
             let state = &self.shared().state;
             let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
             let Some((old, new)) = owned(predecessor).zip(owned(successor)) else { return Ok(()) };
             if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
                 return Ok(());
             }
-            (needed_predecessors(state, old), old.stored.history)
+            (needed_predecessors(state, old), old.stored.identity(), old.stored.history)
         };
-        let succeed = Entry::Succeed { predecessor: predecessor.to_owned(), earlier };
+        let identity = self.uses_version_4().then_some(identity);
+        let succeed = Entry::Succeed { predecessor: predecessor.to_owned(), earlier, identity };
         let mut entries =
             vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
         let history = history.map(|it| Entry::History { length_ms: it.length_ms });

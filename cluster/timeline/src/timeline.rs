@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -19,11 +20,13 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::encoding::encode;
+use crate::group::Group;
 use crate::keyed::KeyedStore;
-use crate::log::{FORMAT, Log, Refusal, encode, superseded};
+use crate::log::{Log, Refusal, superseded};
 use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
 use crate::state::State;
-use crate::state::record::{Entry, Record};
+use crate::state::record::{Entries, Entry, Record, VERSION_3, VERSION_4};
 use crate::written::RecentWrites;
 
 /// A record takes no more writes once it has this many bytes of rows.
@@ -32,11 +35,16 @@ const RECORD_BYTES: u64 = 4 << 20;
 const SUMMARY_RECORDS: u64 = 2000;
 const SUMMARY_BYTES: usize = 16 << 20;
 
+/// Returns whether a member of the cluster runs release 0.3.
+pub(crate) type IsUpgrading = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// Tables and views at common timestamps, for one term of a leader.
 pub struct Timeline {
     pub(crate) context: ConnectorContext,
     pub(crate) log: Log,
     pub(crate) term: u64,
+    is_upgrading: IsUpgrading,
+    uses_version_4: AtomicBool,
     pub(crate) keyed: KeyedStore,
     pub(crate) file_followers: Arc<FileFollowers>,
     recent_writes: RecentWrites,
@@ -91,7 +99,8 @@ pub(crate) struct Shared {
 
 /// Entries that wait for a record.
 struct Commit {
-    entries: Vec<(String, Entry)>,
+    /// The entries of each of its timestamps.
+    steps: Vec<Entries>,
     /// Dropped after the entries are applied, even if their writer has stopped waiting.
     guard: Box<dyn Any + Send>,
     reply: oneshot::Sender<Result<Timestamp>>,
@@ -103,17 +112,21 @@ impl Timeline {
         store: &Arc<dyn ObjectStore>,
         context: &ConnectorContext,
         term: u64,
+        is_upgrading: &IsUpgrading,
         file_followers: &Arc<FileFollowers>,
         stopped: &CancellationToken,
     ) -> Result<Arc<Self>> {
         let log = Log::new(store, &context.clock);
-        let (summary, unsummarized) = log.open(term).await?;
+        let (summary, unsummarized) =
+            log.open(term, if is_upgrading() { VERSION_3 } else { VERSION_4 }).await?;
         let (next_record, (commits, queue)) = (summary.next_record, mpsc::unbounded_channel());
         let (readers, jobs) = (BTreeMap::new(), BTreeMap::new());
         let timeline = Arc::new(Self {
             context: context.clone(),
             log,
             term,
+            is_upgrading: Arc::clone(is_upgrading),
+            uses_version_4: AtomicBool::new(summary.version >= VERSION_4),
             keyed: KeyedStore::default(),
             file_followers: Arc::clone(file_followers),
             recent_writes: RecentWrites::default(),
@@ -168,6 +181,15 @@ impl Timeline {
         self.shared().state.opened
     }
 
+    /// Returns whether records are written in version 4, which release 0.3 cannot read. That begins once no
+    /// member runs 0.3, and never ends. A commit that follows the answer `true` is in that version.
+    pub fn uses_version_4(&self) -> bool {
+        if !self.uses_version_4.load(Ordering::SeqCst) && !(self.is_upgrading)() {
+            self.uses_version_4.store(true, Ordering::SeqCst);
+        }
+        self.uses_version_4.load(Ordering::SeqCst)
+    }
+
     /// Returns the writes with which open transactions may conflict.
     pub fn recent_writes(&self) -> &RecentWrites {
         &self.recent_writes
@@ -178,14 +200,24 @@ impl Timeline {
         self.context.clock.instant().since(self.started)
     }
 
-    /// Stores entries in one record, applies them, and returns the record's timestamp.
+    /// Stores entries in one record, applies them, and returns their timestamp.
     pub(crate) async fn commit(
         &self,
-        entries: Vec<(String, Entry)>,
+        entries: Entries,
+        guard: impl Any + Send,
+    ) -> Result<Timestamp> {
+        self.commit_steps(vec![entries], guard).await
+    }
+
+    /// Like [`commit`](Self::commit), for entries at consecutive timestamps. Returns the last of those.
+    /// Before [version 4](Self::uses_version_4), all get one timestamp.
+    pub(crate) async fn commit_steps(
+        &self,
+        steps: Vec<Entries>,
         guard: impl Any + Send,
     ) -> Result<Timestamp> {
         let (reply, outcome) = oneshot::channel();
-        let commit = Commit { entries, guard: Box::new(guard), reply };
+        let commit = Commit { steps, guard: Box::new(guard), reply };
         self.commits.send(commit).map_err(|_| superseded())?;
         outcome.await.unwrap_or_else(|_| Err(in_doubt()))
     }
@@ -214,11 +246,12 @@ impl Timeline {
                 size += inline_bytes(&commit);
                 group.push(commit);
             }
-            let entries = group.iter_mut().flat_map(|commit| commit.entries.drain(..));
-            let outcome = match self.write_record(number, joined(entries)).await {
-                Ok((at, size)) => {
+            let (record, offsets) = self.begin_record(&mut group);
+            let first_at = record.first_at();
+            let outcome = match self.write_record(number, record).await {
+                Ok(size) => {
                     (number, records, bytes) = (number + 1, records + 1, bytes + size);
-                    Ok(at)
+                    Ok(())
                 }
                 Err(Refusal::Full(error)) => Err(error),
                 Err(Refusal::Fenced) => {
@@ -226,10 +259,10 @@ impl Timeline {
                     Err(superseded())
                 }
             };
-            for Commit { guard, reply, .. } in group {
+            for (Commit { guard, reply, .. }, offset) in group.into_iter().zip(offsets) {
                 drop(guard);
                 // The writer may have stopped waiting.
-                let _ = reply.send(outcome.clone());
+                let _ = reply.send(outcome.clone().map(|()| Timestamp(first_at.0 + offset)));
             }
             if let Some(Ok(size)) = summaries.try_join_next() {
                 summary_bytes = size;
@@ -245,19 +278,39 @@ impl Timeline {
         }
     }
 
-    /// Returns the timestamp and the size of the record.
-    async fn write_record(
-        &self,
-        number: u64,
-        entries: Vec<(String, Entry)>,
-    ) -> Result<(Timestamp, usize), Refusal> {
-        let at = self.shared().state.schedule.begin_record(self.context.clock.now_ms());
-        let record =
-            Record { version: FORMAT.version(), term: self.term, at, is_fence: false, entries };
+    /// Takes the entries of commits, and issues their timestamps. Returns the record, and how far the last
+    /// timestamp of each commit is after the record's first.
+    fn begin_record(&self, commits: &mut [Commit]) -> (Record, Vec<u64>) {
+        let version = if self.uses_version_4() { VERSION_4 } else { VERSION_3 };
+        let (mut group, mut offsets) = (Group::default(), Vec::new());
+        let is_read_apart = |url: &str| version >= VERSION_4 && self.is_read_apart(url);
+        for commit in commits {
+            let mut steps = std::mem::take(&mut commit.steps);
+            if version < VERSION_4 {
+                steps = vec![steps.into_iter().flatten().collect()];
+            }
+            offsets.push(group.add(steps, is_read_apart));
+        }
+        let mut steps = group.finish();
+        let entries = steps.pop().unwrap_or_default();
+        let schedule = &mut self.shared().state.schedule;
+        let first_at = schedule.begin_record(self.context.clock.now_ms());
+        let at = schedule.extend_record(steps.len() as u64);
+        let earlier = (first_at.0..).map(Timestamp).zip(steps).collect();
+        (Record { version, term: self.term, at, is_fence: false, earlier, entries }, offsets)
+    }
+
+    /// Returns whether the history of a relation, or a subscriber, takes each of its changes apart.
+    pub fn is_read_apart(&self, url: &str) -> bool {
+        self.with(url, |relation| relation.is_read_apart()).unwrap_or(false)
+    }
+
+    /// Stores and applies a record, and returns its size.
+    async fn write_record(&self, number: u64, record: Record) -> Result<usize, Refusal> {
         let append = async {
             let body = encode(&record).map_err(Refusal::Full)?;
             let (size, append) = (body.len(), self.log.append(number, body));
-            let frees_space = record.entries.iter().all(|(_, entry)| frees_space(entry));
+            let frees_space = record.all_entries().all(frees_space);
             if frees_space { using_reserve(append).await } else { append.await }.map(|()| size)
         };
         let outcome = append.await;
@@ -268,7 +321,7 @@ impl Timeline {
             Err(Refusal::Fenced) => {}
         });
         self.maintenance.notify_one();
-        outcome.map(|size| (at, size))
+        outcome
     }
 
     /// Stores a summary, and returns its size.
@@ -323,7 +376,7 @@ impl Shared {
 
 impl Commit {
     fn frees_space(&self) -> bool {
-        self.entries.iter().all(|(_, entry)| frees_space(entry))
+        self.steps.iter().flatten().all(|(_, entry)| frees_space(entry))
     }
 }
 
@@ -336,7 +389,7 @@ fn inline_bytes(commit: &Commit) -> u64 {
         }
         _ => 0,
     };
-    commit.entries.iter().map(size).sum()
+    commit.steps.iter().flatten().map(size).sum()
 }
 
 fn frees_space(entry: &Entry) -> bool {
@@ -344,34 +397,6 @@ fn frees_space(entry: &Entry) -> bool {
         entry,
         Entry::Define { .. } | Entry::Absorb { parts: None, .. } | Entry::Lose { .. } | Entry::Drop
     )
-}
-
-/// Joins the consecutive writes of each relation, so that it has one change at the timestamp.
-fn joined(entries: impl Iterator<Item = (String, Entry)>) -> Vec<(String, Entry)> {
-    let (mut joined, mut last) = (Vec::<(String, Entry)>::new(), BTreeMap::<String, usize>::new());
-    for (url, entry) in entries {
-        let earlier = last.get(&url).map(|index| &mut joined[*index].1);
-        match (earlier, entry) {
-            (
-                Some(Entry::Write { parts, is_update, notes }),
-                Entry::Write { parts: more, is_update: is_also_update, notes: more_notes },
-            ) => {
-                parts.extend(more);
-                notes.extend(more_notes);
-                *is_update |= is_also_update;
-            }
-            (_, entry) => {
-                last.insert(url.clone(), joined.len());
-                joined.push((url, entry));
-            }
-        }
-    }
-    for (_, entry) in &mut joined {
-        if let Entry::Write { parts, .. } = entry {
-            *parts = Part::coalesce(std::mem::take(parts));
-        }
-    }
-    joined
 }
 
 fn in_doubt() -> Error {

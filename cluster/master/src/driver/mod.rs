@@ -143,7 +143,10 @@ pub struct JobRunner {
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch());
+        let members = Arc::clone(&node.members);
+        let is_upgrading = move || members.has_release("0.3");
+        let timeline =
+            Opener::in_cluster(&node.files, &node.connectors, jobs.leader_epoch(), is_upgrading);
         Self { connectors: node.connectors.clone(), node, workers, jobs, timeline }
     }
 

@@ -137,7 +137,7 @@ struct Demand {
 pub(crate) struct Schedule {
     /// The highest timestamp that a record or a tick has.
     issued: Timestamp,
-    /// The timestamp of the record that is being written.
+    /// The first timestamp of the record that is being written.
     writing: Option<Timestamp>,
     relations: BTreeMap<RelationId, Relation>,
     demands: BTreeMap<DemandId, Demand>,
@@ -183,6 +183,12 @@ impl Schedule {
     pub(crate) fn begin_record(&mut self, wall_ms: TimestampMs) -> Timestamp {
         let at = self.issue(wall_ms);
         *self.writing.insert(at)
+    }
+
+    /// Issues more timestamps for the record that has just begun, and returns its last one.
+    pub(crate) fn extend_record(&mut self, count: u64) -> Timestamp {
+        self.issued.0 += count;
+        self.issued
     }
 
     /// Notes that the record has been applied, or is certain not to exist.

@@ -50,19 +50,15 @@ pub(super) struct Log {
     pub(super) records: Vec<Record>,
 }
 
-fn copy(record: &Record) -> Record {
-    Record { entries: record.entries.clone(), ..*record }
-}
-
 impl Log {
     /// Appends a fence, and returns the leader that has written it.
     pub(super) fn open(&mut self, now_ms: u64, wall_ms: i64) -> Leader {
         let (term, last) = self.records.last().map_or((1, 0), |last| (last.term + 1, last.at.0));
         let at = Timestamp::from_ms(wall_ms).max(Timestamp(last + 1));
-        self.records.push(Record { version: 1, term, at, is_fence: true, entries: Vec::new() });
+        self.records.push(Record { version: 1, term, at, is_fence: true, ..Record::default() });
         let mut summary = self.summary.clone();
         for record in &self.records[summary.next_record as usize..] {
-            summary.apply(copy(record));
+            summary.apply(record.clone());
         }
         Leader {
             term,
@@ -147,8 +143,9 @@ impl Simulation {
             }
         }
         let entries = commits.iter().flat_map(|commit| commit.entries.clone()).collect();
-        let record = Record { version: 1, term: self.leader.term, at, is_fence: false, entries };
-        self.log.records.push(copy(&record));
+        let record =
+            Record { version: 1, term: self.leader.term, at, entries, ..Record::default() };
+        self.log.records.push(record.clone());
         record
     }
 

@@ -177,13 +177,13 @@ impl State {
     pub(crate) fn summary(&self) -> Summary {
         let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
         let relations = recorded.map(|(url, relation)| (url.clone(), relation.stored.clone()));
-        Summary { relations: relations.collect(), ..self.log.clone() }
+        Summary { relations: relations.collect(), ..self.log.clone() }.within_its_version()
     }
 
     /// Applies the record that the schedule has begun, once it is durable.
     pub(crate) fn apply(&mut self, mut record: Record) {
-        for (url, entry) in std::mem::take(&mut record.entries) {
-            self.apply_entry(&url, entry, record.at);
+        for (at, url, entry) in record.take_entries() {
+            self.apply_entry(&url, entry, at);
         }
         self.log.apply(record);
         self.schedule.end_record();
@@ -247,7 +247,7 @@ impl State {
                 relation.is_history_full = false;
                 self.count_subscribers(url);
             }
-            Entry::Define { .. } | Entry::Drop => {}
+            Entry::Define { .. } | Entry::Switch { .. } | Entry::Drop => {}
         }
         if may_break_views {
             let dependents: Vec<_> = self.schedule.dependents(id).collect();

@@ -3,24 +3,57 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::hash::hash_bytes;
 use rainstorm_filesystem::managed::{Change, Files, Part};
 use serde::{Deserialize, Serialize};
 
+/// The version of the format that release 0.3 reads and writes.
+pub(crate) const VERSION_3: u32 = 3;
+/// The version with binary rows, and with several timestamps in a record.
+pub(crate) const VERSION_4: u32 = 4;
+
+/// Entries, each with the URL of its relation.
+pub(crate) type Entries = Vec<(String, Entry)>;
+
 /// One group commit.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Record {
     pub(crate) version: u32,
     /// The term of the leader that wrote it.
     pub(crate) term: u64,
-    /// The timestamp of its changes to tables.
+    /// Its last timestamp, which is that of `entries`.
     pub(crate) at: Timestamp,
     /// Whether it is a leader's first record, which has no entries and fences the leader before.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_fence: bool,
-    /// Each entry with the URL of its relation.
-    pub(crate) entries: Vec<(String, Entry)>,
+    /// Since version 4: its other timestamps with their entries, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) earlier: Vec<(Timestamp, Entries)>,
+    pub(crate) entries: Entries,
+}
+
+impl Record {
+    pub(crate) fn first_at(&self) -> Timestamp {
+        self.earlier.first().map_or(self.at, |(at, _)| *at)
+    }
+
+    pub(crate) fn all_entries(&self) -> impl Iterator<Item = &Entry> {
+        let earlier = self.earlier.iter().flat_map(|(_, entries)| entries);
+        earlier.chain(&self.entries).map(|(_, entry)| entry)
+    }
+
+    /// Removes its entries, and returns them in order, each with its timestamp and its URL.
+    pub(super) fn take_entries(
+        &mut self,
+    ) -> impl Iterator<Item = (Timestamp, String, Entry)> + use<> {
+        let last = (self.at, std::mem::take(&mut self.entries));
+        let steps = std::mem::take(&mut self.earlier).into_iter().chain([last]);
+        steps
+            .flat_map(|(at, entries)| entries.into_iter().map(move |(url, entry)| (at, url, entry)))
+    }
 }
 
 /// What a record does to one relation.
@@ -75,9 +108,33 @@ pub(crate) enum Entry {
         predecessor: String,
         /// Those of the predecessor's own predecessors that are still needed.
         earlier: Vec<Predecessor>,
+        /// Since version 4: the [`Stored::identity`] of the predecessor.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        identity: Option<u64>,
     },
+    /// Since version 4: sets [`Stored::switched`] of a view that was behind when it became a successor.
+    Switch { at: Timestamp },
     /// Removes the relation.
     Drop,
+}
+
+impl Entry {
+    pub(crate) fn parts_mut(&mut self) -> Option<&mut Vec<Part>> {
+        match self {
+            Self::Write { parts, .. } | Self::Checkpoint { parts, .. } => Some(parts),
+            Self::Absorb { parts, .. } => parts.as_mut(),
+            _ => None,
+        }
+    }
+}
+
+/// The timestamps between the last record of a backup and the first record after its restore. Neither end
+/// is included.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Discarded {
+    pub(crate) after: Timestamp,
+    pub(crate) until: Timestamp,
 }
 
 /// A relation that another has replaced, directly or not.
@@ -167,6 +224,15 @@ pub(crate) struct Stored {
     pub(crate) predecessors: Vec<Predecessor>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) history: Option<History>,
+    /// Since version 4: the first timestamp of a view with rows, or of a table of a source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) created: Option<Timestamp>,
+    /// Since version 4: see [`identity`](Self::identity).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) identity: Option<u64>,
+    /// Since version 4: see [`switched`](Self::switched).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) switched: Option<Timestamp>,
 }
 
 impl Stored {
@@ -184,7 +250,21 @@ impl Stored {
             ended: None,
             predecessors: Vec::new(),
             history: None,
+            created: None,
+            identity: None,
+            switched: None,
         }
+    }
+
+    /// Returns the number that it shares with its predecessors and successors: the hash of the first URL.
+    pub(crate) fn identity(&self) -> u64 {
+        self.identity.unwrap_or_else(|| hash_bytes(self.definition.url().as_bytes()))
+    }
+
+    /// Returns the timestamp from which on a history has its rows instead of its predecessor's, or zero.
+    /// For a view that was behind at [`since`](Self::since), that is its next tick.
+    pub(crate) fn switched(&self) -> Timestamp {
+        self.switched.unwrap_or_else(|| self.since())
     }
 
     /// Returns whether only the job of a view, or a shared source, may change it.
@@ -205,7 +285,7 @@ impl Stored {
     /// Returns whether an entry has no effect, because the relation has ended.
     pub(super) fn ignores(&self, entry: &Entry) -> bool {
         match entry {
-            Entry::Checkpoint { .. } | Entry::View { .. } => {
+            Entry::Checkpoint { .. } | Entry::View { .. } | Entry::Switch { .. } => {
                 self.ended.is_some() && self.view.is_some()
             }
             Entry::End => self.ended.is_some(),
@@ -230,7 +310,9 @@ impl Stored {
                 self.ended = Some(at);
                 self.view.iter_mut().for_each(|view| view.inputs.clear());
             }
-            Entry::Succeed { predecessor, earlier } => {
+            Entry::Switch { at } => self.switched = Some(at),
+            Entry::Succeed { predecessor, earlier, identity } => {
+                self.identity = identity;
                 self.predecessors = earlier;
                 self.predecessors.push(Predecessor { url: predecessor, until: at });
             }
@@ -250,12 +332,16 @@ impl Stored {
             }
             Entry::View { spec, checkpoint } => {
                 (self.view, self.checkpoint) = (Some(spec), checkpoint);
+                self.created.get_or_insert(at);
             }
             Entry::Checkpoint { tick, number, manifest, parts, .. } => {
                 if let Some(view) = self.view.as_mut().filter(|_| tick.is_none()) {
                     view.inputs.clear();
                 }
                 let at = tick.unwrap_or(at);
+                if self.checkpoint.is_none() {
+                    self.created = self.created.max(Some(at));
+                }
                 self.checkpoint = Some(Checkpoint { at, number, manifest });
                 if !parts.is_empty() {
                     self.push(Change { first_at: at, at, parts, ..change });
@@ -310,6 +396,9 @@ pub(crate) struct Summary {
     /// The numbers of the records that fence earlier leaders, which are not deleted.
     pub(crate) fences: VecDeque<u64>,
     pub(crate) relations: BTreeMap<String, Stored>,
+    /// Since version 4: what each restore has discarded, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) discarded: Vec<Discarded>,
 }
 
 impl Summary {
@@ -317,13 +406,17 @@ impl Summary {
     const FENCES_MAX: usize = 256;
 
     /// Adds the next record.
-    pub(crate) fn apply(&mut self, record: Record) {
+    pub(crate) fn apply(&mut self, mut record: Record) {
+        self.version = self.version.max(record.version);
+        if timeline_start(record.term) > timeline_start(self.term) {
+            self.discarded.push(Discarded { after: self.at, until: record.at });
+        }
         if record.is_fence {
             self.fences.push_back(self.next_record);
             self.fences.drain(..self.fences.len().saturating_sub(Self::FENCES_MAX));
         }
         (self.next_record, self.term, self.at) = (self.next_record + 1, record.term, record.at);
-        for (url, entry) in record.entries {
+        for (at, url, entry) in record.take_entries() {
             if let Entry::Define { definition, .. } = &entry {
                 let new = || Stored::new(Arc::clone(definition));
                 self.relations.entry(url.clone()).or_insert_with(new);
@@ -331,8 +424,17 @@ impl Summary {
             if matches!(entry, Entry::Drop) {
                 self.relations.remove(&url);
             } else if let Some(relation) = self.relations.get_mut(&url) {
-                relation.apply(entry, record.at);
+                relation.apply(entry, at);
             }
         }
+    }
+
+    /// Removes what it has derived from its records but cannot store in their version.
+    pub(super) fn within_its_version(mut self) -> Self {
+        if self.version < VERSION_4 {
+            self.discarded.clear();
+            self.relations.values_mut().for_each(|relation| relation.created = None);
+        }
+        self
     }
 }

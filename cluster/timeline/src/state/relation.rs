@@ -224,6 +224,11 @@ impl Relation {
         positions.filter(|changed| *changed >= self.stored.lost_until)
     }
 
+    /// Returns whether its history or a subscriber needs each change apart.
+    pub(crate) fn is_read_apart(&self) -> bool {
+        self.stored.history.is_some() || self.followers.values().any(|position| position.is_exact)
+    }
+
     /// Returns the timestamp after which its history or a subscriber needs each change apart.
     pub(crate) fn kept_apart_after(&self, now: Timestamp) -> Timestamp {
         let exact = self.followers.values().filter(|it| it.is_exact).map(|it| it.changed);

@@ -24,14 +24,14 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A leader of a cluster with one table.
-struct Leader {
+pub(super) struct Leader {
     opener: Arc<Opener>,
-    timeline: Arc<Timeline>,
-    table: Arc<Definition>,
+    pub(super) timeline: Arc<Timeline>,
+    pub(super) table: Arc<Definition>,
 }
 
 /// The job of a view that copies the table.
-struct Copier {
+pub(super) struct Copier {
     job: ViewJob,
     position: Option<Timestamp>,
 }
@@ -43,21 +43,29 @@ impl Drop for Leader {
 }
 
 impl Leader {
-    async fn open(store: &Arc<FaultyStore>, term: u64) -> Self {
+    pub(super) async fn open(store: &Arc<FaultyStore>, term: u64) -> Self {
+        Self::in_cluster(store, term, || false).await
+    }
+
+    pub(super) async fn in_cluster(
+        store: &Arc<FaultyStore>,
+        term: u64,
+        is_upgrading: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
         let storage = Storage::new([("sdfs".to_owned(), store.as_dyn())]);
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
-        let opener = Opener::new(&store.as_dyn(), &context, term);
+        let opener = Opener::in_cluster(&store.as_dyn(), &context, term, is_upgrading);
         let timeline = opener.open().await.unwrap();
         Self { opener, timeline, table: definition("t") }
     }
 
-    async fn insert(&self, value: i64) -> Result<Timestamp> {
+    pub(super) async fn insert(&self, value: i64) -> Result<Timestamp> {
         let locks = self.timeline.lock(&[(Arc::clone(&self.table), Access::Insert)]).await?;
         let write = Write { parts: Rows::of(&[value]).parts(), ..Write::default() };
         self.timeline.write(self.table.url(), write, locks).await
     }
 
-    async fn rows_of(&self, snapshot: &Snapshot) -> Rows {
+    pub(super) async fn rows_of(&self, snapshot: &Snapshot) -> Rows {
         let mut batches = snapshot.read(&self.table.schema, &self.timeline.context);
         let mut rows = Rows::default();
         while let Some(batch) = batches.try_next().await.unwrap() {
@@ -67,7 +75,7 @@ impl Leader {
     }
 
     /// Reads relations at one timestamp from `floor` on.
-    async fn read(&self, names: &[&str], floor: Timestamp) -> Vec<Rows> {
+    pub(super) async fn read(&self, names: &[&str], floor: Timestamp) -> Vec<Rows> {
         let relations: Vec<_> = names.iter().map(|name| definition(name)).collect();
         let moment = self.timeline.read(&relations, floor, TIMEOUT).await.unwrap();
         assert_eq!(moment.behind, []);
@@ -78,7 +86,7 @@ impl Leader {
         rows
     }
 
-    async fn start_view(&self, name: &str) -> Copier {
+    pub(super) async fn start_view(&self, name: &str) -> Copier {
         let input = Input { relation: Arc::clone(&self.table), following: Following::Changes };
         let spec = ViewSpec { inputs: vec![input], period_ms: 1, uses_clock: false };
         let view = definition(name);
@@ -89,7 +97,7 @@ impl Leader {
     }
 
     /// Lets a job complete its next tick.
-    async fn copy(&self, copier: &mut Copier) -> Result<()> {
+    pub(super) async fn copy(&self, copier: &mut Copier) -> Result<()> {
         let (url, at) = (self.table.url().to_owned(), copier.job.next_tick().await);
         let request = match copier.position {
             Some(after) => Request::Changes { url, after, until: at },

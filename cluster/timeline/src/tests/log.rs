@@ -10,9 +10,10 @@ use rainstorm_core::time::{ClockRef, SystemClock};
 use tokio::task::yield_now;
 
 use super::store::{Fault, FaultyStore};
-use crate::log::{Log, Refusal, encode};
+use crate::encoding::encode;
+use crate::log::{Log, Refusal};
 use crate::simulation::model::definition;
-use crate::state::record::{Entry, Record, Summary};
+use crate::state::record::{Entry, Record, Summary, VERSION_4};
 
 /// A leader whose records each define a table.
 struct Writer {
@@ -28,14 +29,14 @@ impl Writer {
     async fn open(store: &Arc<FaultyStore>, term: u64) -> rainstorm_core::Result<Self> {
         let clock: ClockRef = Arc::new(SystemClock);
         let log = Log::new(&store.as_dyn(), &clock);
-        Ok(Self { summary: log.open(term).await?.0, log })
+        Ok(Self { summary: log.open(term, VERSION_4).await?.0, log })
     }
 
     async fn append(&mut self, name: &str) -> Result<(), Refusal> {
         let Summary { term, at, next_record, .. } = self.summary;
         let entry = Entry::Define { definition: definition(name), foreign: 0, rows: 0 };
         let (at, entries) = (Timestamp(at.0 + 1), vec![(name.to_owned(), entry)]);
-        let record = Record { version: 1, term, at, is_fence: false, entries };
+        let record = Record { version: VERSION_4, term, at, entries, ..Record::default() };
         self.log.append(next_record, encode(&record).unwrap()).await?;
         self.summary.apply(record);
         Ok(())
@@ -159,8 +160,8 @@ async fn refusal(path: Path, body: Option<&'static str>) -> String {
 #[tokio::test]
 async fn a_damaged_or_newer_file_is_refused_and_kept() {
     for path in [record_path(2), record_path(5), "catalog/_timeline/summary".into()] {
-        let newer = refusal(path.clone(), Some(r#"{"version": 4, "other": []}"#)).await;
-        assert!(newer.starts_with("it has version 4 of the format 'timeline'"), "{newer}");
+        let newer = refusal(path.clone(), Some(r#"{"version": 5, "other": []}"#)).await;
+        assert!(newer.starts_with("it has version 5 of the format 'timeline'"), "{newer}");
         let damaged = refusal(path, Some(r#"{"version": 1, "te"#)).await;
         assert!(damaged.starts_with("it is malformed"), "{damaged}");
     }

@@ -3,3 +3,4 @@
 mod leaders;
 mod log;
 mod store;
+mod versions;

@@ -29,7 +29,7 @@ pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::part::{ChangeFile, Part};
 pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;
-pub use self::rows::columns::conform;
+pub use self::rows::columns::{conform, trimmed};
 pub use self::rows::encoder::RowEncoder;
 pub(crate) use self::scan::source::{pin_files, rows_source};
 pub(crate) use self::sink::view_sink;

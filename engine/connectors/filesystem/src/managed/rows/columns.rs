@@ -122,7 +122,10 @@ pub(crate) fn owned(batch: &Batch) -> Result<Batch> {
 }
 
 /// Returns rows whose view arrays, also nested ones, hold only their own strings.
-pub(crate) fn trimmed(rows: &RecordBatch) -> Result<RecordBatch> {
+///
+/// # Errors
+/// `Compute` if an array is invalid.
+pub fn trimmed(rows: &RecordBatch) -> Result<RecordBatch> {
     let columns = rows.columns().iter().map(trim).collect::<Result<_, _>>().map_err(failed)?;
     record_batch(rows.schema(), columns, rows.num_rows()).map_err(failed)
 }
