@@ -5,12 +5,14 @@
 //! - [`mod@format`]: versions of stored formats; [`timeline`]: Raft terms across forced recoveries
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
 //! - `backoff`: the delays between retries; `tls`: the TLS configurations of servers and clients
-//! - `sync`: locking without poisoning
+//! - `sync`: locking without poisoning; `environment`: what a simulation replaces
 
 #[doc(hidden)]
 pub mod backoff;
 pub mod data_directory;
 pub mod disk;
+#[doc(hidden)]
+pub mod environment;
 pub mod format;
 pub mod ids;
 pub mod log_target;

@@ -5,7 +5,11 @@ use std::ops::Deref;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
+use crate::environment;
+
 /// A runtime with threads of its own. Dropping it stops its tasks without waiting.
+///
+/// In a simulation it is the current runtime, and its tasks outlive it.
 #[derive(Debug)]
 pub struct OwnRuntime {
     runtime: Option<Runtime>,
@@ -18,6 +22,9 @@ impl OwnRuntime {
     /// # Errors
     /// If the threads cannot be started.
     pub fn start(builder: &mut Builder) -> io::Result<Self> {
+        if environment::current().is_some() {
+            return Ok(Self { runtime: None, handle: Handle::current() });
+        }
         let runtime = builder.enable_all().build()?;
         Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
     }

@@ -1,9 +1,13 @@
-//! Blocking work, and thread stack sizes.
+//! Keeps heavy work off the threads that serve Raft, gossip and RPC.
 
 use std::hint::black_box;
+use std::pin::pin;
+use std::{io, thread};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+
+use crate::environment;
 
 /// The stack size for threads that plan queries or walk plans, which are deep recursive trees. Only
 /// the used part of a stack takes memory.
@@ -22,10 +26,73 @@ pub fn spawn_blocking<T: Send + 'static>(
     runtime: &Handle,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
+    if environment::current().is_some() {
+        return runtime.spawn(async move { work() });
+    }
     runtime.spawn_blocking(move || {
         for _ in 0..ALLOCATIONS_PER_COLLECTION {
             black_box(Vec::<u8>::with_capacity(2 << 10));
         }
         work()
     })
+}
+
+/// Runs a future that computes much between its waits, on a blocking thread of the current runtime.
+#[doc(hidden)]
+pub fn spawn_heavy<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> JoinHandle<T> {
+    let runtime = Handle::current();
+    if environment::current().is_some() {
+        return runtime.spawn(work);
+    }
+    spawn_blocking(&runtime.clone(), move || runtime.block_on(work))
+}
+
+/// Runs a future like [`spawn_heavy`], but outside the runtime's bounded pool of threads, which
+/// unbounded work could exhaust.
+///
+/// # Errors
+/// If the thread cannot be started.
+#[doc(hidden)]
+pub fn spawn_unbounded(
+    name: &str,
+    work: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    let runtime = Handle::current();
+    if environment::current().is_some() {
+        runtime.spawn(work);
+        return Ok(());
+    }
+    thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(work)).map(drop)
+}
+
+/// Runs synchronous work on a new thread with a stack of [`PLAN_STACK_BYTES`]. The work may call
+/// [`block_on`].
+///
+/// # Errors
+/// If the thread cannot be started.
+#[doc(hidden)]
+pub fn spawn_with_deep_stack(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    if let Some(simulation) = environment::current() {
+        simulation.start_thread(PLAN_STACK_BYTES, Box::new(work));
+        return Ok(());
+    }
+    thread::Builder::new().name(name.to_owned()).stack_size(PLAN_STACK_BYTES).spawn(work).map(drop)
+}
+
+/// Blocks the current thread, which must not be one of `runtime`, until a future is ready.
+#[doc(hidden)]
+pub fn block_on<T>(runtime: &Handle, future: impl Future<Output = T>) -> T {
+    let Some(simulation) = environment::current() else { return runtime.block_on(future) };
+    let _entered = runtime.enter();
+    let mut future = pin!(future);
+    let mut result = None;
+    loop {
+        simulation
+            .wait(&mut |context| future.as_mut().poll(context).map(|output| result = Some(output)));
+        if let Some(output) = result.take() {
+            return output;
+        }
+    }
 }

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::environment;
+
 /// Milliseconds since 1970-01-01 00:00:00 UTC.
 pub type TimestampMs = i64;
 
@@ -86,7 +88,7 @@ pub trait Clock: Debug + Send + Sync {
 /// A shared [`Clock`].
 pub type ClockRef = Arc<dyn Clock>;
 
-/// The operating system's clocks.
+/// The operating system's clocks, or the clock of the simulation that this thread belongs to.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct SystemClock;
 
@@ -106,12 +108,18 @@ impl SystemClock {
 impl Clock for SystemClock {
     #[expect(clippy::disallowed_methods, reason = "the one home of the wall clock")]
     fn now_ms(&self) -> TimestampMs {
-        chrono::Utc::now().timestamp_millis()
+        match environment::current() {
+            Some(simulation) => simulation.clock().now_ms(),
+            None => chrono::Utc::now().timestamp_millis(),
+        }
     }
 
     fn instant(&self) -> Instant {
         static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
-        Instant::from_millis(0) + ORIGIN.elapsed()
+        match environment::current() {
+            Some(simulation) => simulation.clock().instant(),
+            None => Instant::from_millis(0) + ORIGIN.elapsed(),
+        }
     }
 
     fn instant_at(&self, time: TimestampMs) -> Instant {
@@ -121,7 +129,10 @@ impl Clock for SystemClock {
 
     #[expect(clippy::disallowed_methods, reason = "the one home of sleeping")]
     async fn sleep_until(&self, deadline: Instant) {
-        tokio::time::sleep(deadline.since(self.instant())).await;
+        match environment::current() {
+            Some(simulation) => simulation.clock().sleep_until(deadline).await,
+            None => tokio::time::sleep(deadline.since(self.instant())).await,
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::deadline::{Connection, with_deadlines};
 pub use crate::failure::key_mismatch;
 use crate::key::ClusterKey;
+use crate::simulated::lazy_channel;
 use crate::tls;
 
 /// How long a node may take to accept a connection.
@@ -172,7 +173,7 @@ fn tuned(endpoint: Endpoint, caller: &Caller) -> Result<Endpoint, Error> {
 /// # Errors
 /// If the address is invalid.
 pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
-    Ok(with_deadlines(endpoint(address, caller)?.connect_lazy()))
+    Ok(with_deadlines(lazy_channel(&endpoint(address, caller)?)))
 }
 
 /// Returns a connection for exchanging rows. It times out sooner than a [`connection`], because a
@@ -183,7 +184,7 @@ pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
 #[deprecated(since = "0.4.0", note = "workers exchange rows over links")]
 pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
-    Ok(with_deadlines(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
+    Ok(with_deadlines(lazy_channel(&endpoint.keep_alive_timeout(CONNECT_TIMEOUT))))
 }
 
 /// Returns a connection for query results. Its window is much larger than that of a stream, so the
@@ -193,7 +194,7 @@ pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection,
 /// If the address is invalid.
 pub fn result_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.initial_stream_window_size(1 << 20);
-    Ok(with_deadlines(endpoint.initial_connection_window_size(1 << 30).connect_lazy()))
+    Ok(with_deadlines(lazy_channel(&endpoint.initial_connection_window_size(1 << 30))))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt as _, future};
+use rainstorm_base::environment::{self, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -32,11 +33,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 /// If the node cannot be reached in time, or has another key.
 pub async fn connect(address: &str, caller: &Caller) -> io::Result<Box<dyn Duplex>> {
     let connect = async {
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
-        let mut link: Box<dyn Duplex> = match caller.key() {
-            Some(key) => Box::new(key.connect_link(socket).await?),
-            None => Box::new(socket),
+        let mut link = match environment::current() {
+            Some(simulation) => Box::new(simulation.connect(address, Protocol::Link)?),
+            None => open_socket(address, caller).await?,
         };
         let agent = caller.user_agent();
         let length = u16::try_from(agent.len()).map_err(io::Error::other)?.to_be_bytes();
@@ -44,6 +43,15 @@ pub async fn connect(address: &str, caller: &Caller) -> io::Result<Box<dyn Duple
         Ok(link)
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connect).await?
+}
+
+async fn open_socket(address: &str, caller: &Caller) -> io::Result<Box<dyn Duplex>> {
+    let socket = TcpStream::connect(address).await?;
+    socket.set_nodelay(true)?;
+    Ok(match caller.key() {
+        Some(key) => Box::new(key.connect_link(socket).await?),
+        None => Box::new(socket),
+    })
 }
 
 /// Takes the links out of a node's incoming connections.
@@ -93,7 +101,11 @@ impl<F: Fn(Box<dyn Duplex>) + Clone + Send + Sync + 'static> Links<F> {
         None
     }
 
-    async fn accept(self, mut link: Box<dyn Duplex>) -> io::Result<()> {
+    /// Reads the greeting of a link, and serves the link.
+    ///
+    /// # Errors
+    /// If the link breaks, or comes from another cluster.
+    pub async fn accept(self, mut link: Box<dyn Duplex>) -> io::Result<()> {
         link.read_u8().await?;
         let mut agent = vec![0; link.read_u16().await?.into()];
         link.read_exact(&mut agent).await?;

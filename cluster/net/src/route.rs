@@ -13,6 +13,7 @@ use tonic::transport::Error;
 
 use crate::deadline::{Connection, with_deadlines};
 use crate::dial::{Caller, connection, endpoint};
+use crate::simulated::lazy_channel;
 
 /// How often the membership is checked for a new leader while a call is in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -126,7 +127,7 @@ impl Route {
             && let Ok(endpoint) = endpoint(&address, caller)
         {
             let _runtime = runtime.enter();
-            *last = (address, with_deadlines(endpoint.connect_lazy()));
+            *last = (address, with_deadlines(lazy_channel(&endpoint)));
         }
         last.clone()
     }

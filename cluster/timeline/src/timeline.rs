@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use object_store::ObjectStore;
 use rainstorm_base::sync::lock;
-use rainstorm_base::threads::spawn_blocking;
+use rainstorm_base::threads::spawn_heavy;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::managed::Part;
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -408,12 +407,11 @@ fn in_doubt() -> Error {
 pub(crate) async fn on_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
-    let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
+    let cancelled = CancellationToken::new();
     let _cancels = cancelled.clone().drop_guard();
     let (work, may_use_reserve) = (Box::pin(work), is_using_reserve());
     let work = async move { if may_use_reserve { using_reserve(work).await } else { work.await } };
-    let run = move || runtime.block_on(cancelled.run_until_cancelled(work));
-    match spawn_blocking(&Handle::current(), run).await {
+    match spawn_heavy(cancelled.run_until_cancelled_owned(work)).await {
         Ok(Some(result)) => result,
         Err(error) if error.is_panic() => {
             Err(Error::of_panic("the timeline", &*error.into_panic()))

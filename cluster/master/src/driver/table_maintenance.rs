@@ -6,14 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rainstorm_base::backoff::Backoff;
-use rainstorm_base::threads::spawn_blocking;
+use rainstorm_base::threads::spawn_heavy;
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::connector::Committable;
 use rainstorm_core::connector::maintenance::{BackgroundMaintenance, RetainedCheckpoints};
 use rainstorm_core::graph::{JobGraph, SinkTarget};
 use rainstorm_core::{Epoch, Error, JobId, OperatorId, Result};
 use rainstorm_jobs::Head;
-use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -208,11 +207,11 @@ impl Compactor {
     /// Runs a round on a blocking thread, because the runtime's own threads serve requests.
     async fn round(&self) -> Result<()> {
         self.record().await?;
-        let (maintenance, runtime) = (Arc::clone(&self.maintenance), Handle::current());
+        let maintenance = Arc::clone(&self.maintenance);
         let cancelled = CancellationToken::new();
         let _cancel_on_drop = cancelled.clone().drop_guard();
-        let work = move || runtime.block_on(cancelled.run_until_cancelled(maintenance.run()));
-        match spawn_blocking(&Handle::current(), work).await {
+        let work = async move { cancelled.run_until_cancelled(maintenance.run()).await };
+        match spawn_heavy(work).await {
             Ok(result) => result.unwrap_or(Ok(())),
             Err(error) => Err(Error::Internal(format!("the maintenance of a table: {error}"))),
         }

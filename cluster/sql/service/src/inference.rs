@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
+use rainstorm_base::threads::block_on;
 use rainstorm_base::time::SystemClock;
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
@@ -123,7 +124,7 @@ impl Inference for Blocking {
             let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
             (lookup.infer)(options.clone(), context.for_table(options)).await
         });
-        let table = self.runtime.block_on(inferred).ok_or_else(cancelled)??;
+        let table = block_on(&self.runtime, inferred).ok_or_else(cancelled)??;
         lock(&self.inference.tables).insert(options, &table);
         Ok(table)
     }
@@ -147,7 +148,7 @@ impl Inference for Blocking {
         };
         let names: Option<Vec<_>> = names.map(|names| names.iter().map(qualified).collect());
         let listed = self.cancelled.run_until_cancelled(upstream.list(names.as_deref()));
-        self.runtime.block_on(listed).ok_or_else(cancelled)?
+        block_on(&self.runtime, listed).ok_or_else(cancelled)?
     }
 
     fn list_catalog(
@@ -159,7 +160,7 @@ impl Inference for Blocking {
         let storage = self.inference.storage.for_table(options);
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
         let names = catalog_of(connector)?.list(options, database, &context);
-        self.runtime.block_on(self.cancelled.run_until_cancelled(names)).ok_or_else(cancelled)?
+        block_on(&self.runtime, self.cancelled.run_until_cancelled(names)).ok_or_else(cancelled)?
     }
 
     fn is_written_by_jobs(&self, options: &BTreeMap<String, String>) -> Result<bool> {
@@ -172,13 +173,13 @@ impl Inference for Blocking {
         }
         let context = ConnectorContext { storage, ..ConnectorContext::for_planning() };
         let found = self.cancelled.run_until_cancelled(is_written_by_jobs(options, &context));
-        self.runtime.block_on(found).ok_or_else(cancelled)?
+        block_on(&self.runtime, found).ok_or_else(cancelled)?
     }
 
     fn rows(&self, table: &TableDefinition) -> Option<u64> {
         let rows = self.cancelled.run_until_cancelled(rows_of(&self.inference.storage, table));
         // The scan reports any error, and an earlier statement may still create the files.
-        self.runtime.block_on(rows)?.ok()?
+        block_on(&self.runtime, rows)?.ok()?
     }
 
     fn choose(&self, subject: &str, best: &dyn Fn() -> Option<String>) -> Option<String> {

@@ -1,10 +1,10 @@
 //! Keeps work on files off the threads that serve Raft, gossip and RPC.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 
-use rainstorm_base::threads::spawn_blocking;
+use futures::FutureExt as _;
+use rainstorm_base::threads::{spawn_heavy, spawn_unbounded};
 use rainstorm_core::Error;
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -12,10 +12,9 @@ use tokio_util::sync::CancellationToken;
 pub(crate) async fn on_own_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
-    let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
+    let cancelled = CancellationToken::new();
     let _cancels = cancelled.clone().drop_guard();
-    let run = move || runtime.block_on(cancelled.run_until_cancelled(work));
-    match spawn_blocking(&Handle::current(), run).await {
+    match spawn_heavy(cancelled.run_until_cancelled_owned(work)).await {
         Ok(Some(result)) => result,
         Err(error) if error.is_panic() => Err(Error::of_panic("a statement", &*error.into_panic())),
         Ok(None) | Err(_) => Err(stopping()),
@@ -27,20 +26,21 @@ pub(crate) async fn on_own_thread<T: Send + 'static>(
 pub(crate) async fn on_new_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
-    let (runtime, (mut sender, result)) = (Handle::current(), oneshot::channel());
-    let run = move || {
+    let (mut sender, result) = oneshot::channel();
+    let run = async move {
         let until_dropped = async {
             tokio::select! {
                 result = work => result,
                 () = sender.closed() => Err(stopping()),
             }
         };
-        let ended = catch_unwind(AssertUnwindSafe(|| runtime.block_on(until_dropped)));
+        let ended = AssertUnwindSafe(until_dropped).catch_unwind().await;
         // The caller may have stopped waiting.
-        let _ = sender.send(ended.unwrap_or_else(|it| Err(Error::of_panic("a statement", &*it))));
+        let _ =
+            sender.send(ended.unwrap_or_else(|panic| Err(Error::of_panic("a statement", &*panic))));
     };
-    let thread = std::thread::Builder::new().name("statement".to_owned());
-    thread.spawn(run).map_err(|error| Error::io("start the thread of a statement", error))?;
+    spawn_unbounded("statement", Box::pin(run))
+        .map_err(|error| Error::io("start the thread of a statement", error))?;
     result.await.unwrap_or_else(|_| Err(stopping()))
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
+use rainstorm_base::threads::spawn_with_deep_stack;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_core::memory::generated::charging_to;
 use rainstorm_core::{Error, Result};
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::events::{Stop, timed_out};
 use crate::inference::FileInference;
 
-/// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
+/// Limits the planning threads of the process: each reserves address space for a deep stack.
 static THREADS: Semaphore = Semaphore::const_new(16);
 
 /// Runs a function on a new planning thread, once there is room for one.
@@ -34,7 +34,6 @@ pub async fn on_thread<T: Send + 'static>(
 ) -> Result<T> {
     let permit = THREADS.acquire().await.map_err(|error| Error::Internal(error.to_string()))?;
     let (sender, result) = oneshot::channel();
-    let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
     let work = move || {
         // Planning computes constants.
         let function = || charging_to(None, function);
@@ -44,7 +43,8 @@ pub async fn on_thread<T: Send + 'static>(
         let _ = sender
             .send(result.unwrap_or_else(|panic| Err(Error::of_panic("the planner", &*panic))));
     };
-    thread.spawn(work).map_err(|error| Error::io("start a planning thread", error))?;
+    spawn_with_deep_stack("planning", work)
+        .map_err(|error| Error::io("start a planning thread", error))?;
     result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?
 }
 

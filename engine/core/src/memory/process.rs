@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
+use rainstorm_base::environment;
+
 use super::{Spillers, default_process_limit};
 
 /// Jobs below their fair share may exceed the limit by this fraction of it.
@@ -18,7 +20,10 @@ pub struct ProcessBudget {
 }
 
 impl ProcessBudget {
-    pub(super) fn new(limit_bytes: usize) -> Self {
+    /// Creates the budget of a simulated cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(limit_bytes: usize) -> Self {
         let (held_bytes, jobs, spillers) = Default::default();
         Self { limit_bytes: limit_bytes.into(), held_bytes, jobs, spillers }
     }
@@ -28,7 +33,9 @@ impl ProcessBudget {
     pub fn global() -> &'static Arc<Self> {
         static BUDGET: LazyLock<Arc<ProcessBudget>> =
             LazyLock::new(|| Arc::new(ProcessBudget::new(default_process_limit())));
-        &BUDGET
+        environment::current()
+            .and_then(|simulation| simulation.memory_budget().downcast_ref())
+            .unwrap_or(&BUDGET)
     }
 
     /// Returns the limit, in bytes.

@@ -1,11 +1,14 @@
 //! The threads of one batch query.
 //!
 //! DataFusion's operators can compute for minutes without yielding. On a shared runtime they would
-//! starve every other task, including the one that cancels them. So each query has its own runtime,
-//! and the operating system shares the cores among queries.
+//! starve every other task, including the one that cancels them. So a query has a set of threads to
+//! itself, and the operating system shares the cores among queries. A short query leaves its threads
+//! to the next one, which then starts none.
 //! See <https://github.com/apache/datafusion/issues/15314>.
 
 use std::num::NonZero;
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::{Duration, Instant};
 
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::error::Result;
@@ -14,13 +17,14 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, stream};
 use rainstorm_base::runtime::OwnRuntime;
+use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
 use rainstorm_core::cancellation::own_thread;
 use rainstorm_core::graph::BatchQuery;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
 
 /// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but
@@ -34,32 +38,81 @@ const OPERATOR_WEIGHT: usize = 8;
 /// Result batches that wait for the reader.
 const QUEUED_BATCHES: usize = 1;
 
-/// Runs one query. Dropping it cancels the query without waiting for it.
-pub(super) struct QueryThreads {
+/// The threads of a longer query end with it, because that returns their cached memory to the system.
+const SHORT_QUERY: Duration = Duration::from_millis(250);
+/// The maximum number of thread sets that wait for a query.
+const IDLE_SETS_MAX: usize = 4;
+
+/// The thread sets that wait for a query, the most recently used one last.
+static IDLE: Mutex<Vec<Arc<ThreadSet>>> = Mutex::new(Vec::new());
+static CORES: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZero::get));
+
+/// Threads that run one query at a time. Dropping them cancels the query without waiting for it.
+struct ThreadSet {
     runtime: OwnRuntime,
     cancelled: CancellationToken,
+    count: usize,
+    stack_bytes: usize,
 }
 
-impl QueryThreads {
-    /// Starts one thread per partition, and at most one per core.
-    pub(super) fn start(query: &BatchQuery) -> Result<Self> {
-        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+impl ThreadSet {
+    fn start(count: usize, stack_bytes: usize) -> Result<Self> {
         let cancelled = CancellationToken::new();
         let owner = cancelled.clone();
         let mut builder = Builder::new_multi_thread();
         builder
-            .worker_threads(query.parallelism.clamp(1, cores))
+            .worker_threads(count)
             .thread_name("query")
-            .thread_stack_size(stack_bytes(&query.plan)?)
+            .thread_stack_size(stack_bytes)
             .on_thread_start(move || own_thread(&owner));
         let runtime = OwnRuntime::start(&mut builder)
             .map_err(|error| Error::io("start the threads of a query", error))?;
-        Ok(Self { runtime, cancelled })
+        Ok(Self { runtime, cancelled, count, stack_bytes })
     }
 
-    /// Returns the token that is cancelled when these threads are dropped.
+    fn take_idle(count: usize, stack_bytes: usize) -> Option<Arc<Self>> {
+        let mut idle = lock(&IDLE);
+        let index =
+            idle.iter().rposition(|set| set.count == count && set.stack_bytes == stack_bytes)?;
+        Some(idle.remove(index))
+    }
+}
+
+impl Drop for ThreadSet {
+    fn drop(&mut self) {
+        self.cancelled.cancel();
+    }
+}
+
+/// Runs one query. Dropping it cancels the query without waiting for it.
+pub(super) struct QueryThreads {
+    set: Arc<ThreadSet>,
+    started: Instant,
+}
+
+impl QueryThreads {
+    /// Takes one thread per partition, and at most one per core.
+    pub(super) fn start(query: &BatchQuery) -> Result<Self> {
+        let count = query.parallelism.clamp(1, *CORES);
+        let stack_bytes = stack_bytes(&query.plan)?;
+        let set = match ThreadSet::take_idle(count, stack_bytes) {
+            Some(set) => set,
+            None => Arc::new(ThreadSet::start(count, stack_bytes)?),
+        };
+        Ok(Self { set, started: Instant::now() })
+    }
+
+    /// Returns the token that is cancelled if this is dropped while the query runs.
     pub(super) fn cancelled(&self) -> CancellationToken {
-        self.cancelled.clone()
+        self.set.cancelled.clone()
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> AbortOnDropHandle<T> {
+        AbortOnDropHandle::new(self.set.runtime.spawn(work.in_current_span()))
     }
 
     /// Runs a future on these threads.
@@ -67,7 +120,7 @@ impl QueryThreads {
         &self,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        join(self.runtime.spawn(work.in_current_span())).await?
+        join(self.spawn(work)).await?
     }
 
     /// Computes `rows` on these threads, which live as long as the returned stream.
@@ -82,7 +135,7 @@ impl QueryThreads {
                 }
             }
         };
-        let task = self.runtime.spawn(forward.in_current_span());
+        let task = self.spawn(forward);
         let batches = stream::try_unfold((receiver, task, self), |mut query| async move {
             match query.0.recv().await {
                 Some(batch) => Ok(Some((batch?, query))),
@@ -96,7 +149,15 @@ impl QueryThreads {
 
 impl Drop for QueryThreads {
     fn drop(&mut self) {
-        self.cancelled.cancel();
+        let has_ended = self.set.runtime.metrics().num_alive_tasks() == 0;
+        let is_small = self.set.stack_bytes == SMALL_STACK_BYTES;
+        if has_ended && is_small && self.started.elapsed() < SHORT_QUERY {
+            let mut idle = lock(&IDLE);
+            if idle.len() == IDLE_SETS_MAX {
+                idle.remove(0);
+            }
+            idle.push(Arc::clone(&self.set));
+        }
     }
 }
 
@@ -118,7 +179,7 @@ fn stack_bytes(plan: &LogicalPlan) -> Result<usize> {
     Ok(if size > SMALL_PLAN_MAX { STACK_BYTES } else { SMALL_STACK_BYTES })
 }
 
-async fn join<T>(task: JoinHandle<T>) -> Result<T> {
+async fn join<T>(task: AbortOnDropHandle<T>) -> Result<T> {
     task.await.map_err(|error| match error.try_into_panic() {
         Ok(panic) => Error::of_panic("a query", &*panic).into(),
         Err(_) => Error::Cancelled.into(),
