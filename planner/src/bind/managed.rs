@@ -58,7 +58,7 @@ impl Binder<'_> {
             return (!table.has_metadata() && !needs_versions).then_some(Reads::Ticks(following));
         }
         // A lookup join may read the table again and again.
-        let is_reloaded = hinted.implementation()?.answers_lookups(&hinted.options);
+        let is_reloaded = hinted.implementation()?.lookups().answers_lookups(&hinted.options);
         if is_reloaded || !describe(&hinted).ok()?.bounded {
             return None;
         }

@@ -168,7 +168,7 @@ fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
     };
     let for_readers = |table: &TableDefinition| {
         let (mut options, connector) = (table.plain_options(), table.implementation());
-        options.retain(|key, _| !connector.is_some_and(|it| it.is_for_writers(key)));
+        options.retain(|key, _| !connector.is_some_and(|it| it.option_roles().is_for_writers(key)));
         let columns = table.columns.iter().map(|it| Column { comment: None, ..it.clone() });
         TableDefinition { options, columns: columns.collect(), comment: None, ..table.clone() }
     };

@@ -13,9 +13,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, InferredTable};
 use rainstorm_core::connector::inference::{CONNECTOR, PRIMARY_KEY, column_lookup};
-use rainstorm_core::connector::{
-    CHANGELOG_COLUMN, Connector, DIALECT, OptionSubject, capabilities,
-};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, DIALECT, OptionSubject, capabilities};
 use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -98,7 +96,7 @@ pub(crate) fn file_table(
 
 /// Returns whether a table without physical columns can get them from its files.
 pub(crate) fn can_infer(table: &TableDefinition) -> bool {
-    table.implementation().is_some_and(Connector::can_infer_columns)
+    table.implementation().is_some_and(|connector| connector.files().can_infer_columns())
         && table.options.contains_key(PATH)
 }
 

@@ -190,7 +190,7 @@ pub(crate) fn take_external() -> ExternalTables {
 
 /// See [`Inference::rows`]. A connector may know them from the options alone.
 pub(crate) fn rows(table: &TableDefinition) -> Option<u64> {
-    let declared = table.implementation()?.declared_rows(&table.options);
+    let declared = table.implementation()?.reading().declared_rows(&table.options);
     declared.or_else(|| with_state(|state| Some(Rc::clone(&state.inference)))?.rows(table))
 }
 
@@ -249,7 +249,8 @@ pub(super) fn written(path: &str) -> Option<TableDefinition> {
 pub(super) fn written_in_catalog(table: &TableDefinition) -> Option<TableDefinition> {
     let connector = table.table_catalog().and(table.implementation())?;
     let is_same = |other: &&TableDefinition| {
-        other.connector == table.connector && connector.overlap(&other.options, &table.options)
+        other.connector == table.connector
+            && connector.writing().overlap(&other.options, &table.options)
     };
     with_state(|state| state.written.values().find(is_same).cloned())
 }

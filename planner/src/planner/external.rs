@@ -157,7 +157,7 @@ impl ScriptPlanner<'_> {
             }
             .into());
         };
-        let directory = connector.directory_option(&catalog.options);
+        let directory = connector.option_roles().directory_option(&catalog.options);
         if let Some(path) = directory.and_then(|key| catalog.options.get_mut(key)) {
             *path = absolute_url(path, self.base_directory);
         }

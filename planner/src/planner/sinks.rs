@@ -260,7 +260,7 @@ fn with_table_of(create: &CreateSink, old: Option<&MaterializedView>) -> CreateS
 
 /// Returns the default freshness of a sink whose connector commits rarely.
 fn commit_interval(connector: &str, options: &BTreeMap<String, String>) -> Option<Duration> {
-    Some(named(connector)?.commit_interval(options)?.max(Duration::from_millis(100)))
+    Some(named(connector)?.delivery().commit_interval(options)?.max(Duration::from_millis(100)))
 }
 
 /// Returns a running sink with the freshness and the connection options of a new definition, if that

@@ -216,7 +216,8 @@ fn views_can_follow(
     let of_rows = |table: &TableDefinition| {
         let (mut options, connector) = (table.plain_options(), table.implementation());
         options.retain(|key, _| {
-            !(connector.is_some_and(|it| it.is_for_writers(key)) || table.restarts_views(key))
+            !(connector.is_some_and(|it| it.option_roles().is_for_writers(key))
+                || table.restarts_views(key))
         });
         options
     };

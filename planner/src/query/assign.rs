@@ -194,6 +194,7 @@ pub(super) fn overwritten_partition(
             .and_then(|value| evaluate(&value))
             .map_err(|error| from_datafusion(&error, name.span))?;
         let folder = connector
+            .writing()
             .partition_folder(&column.name, &value)
             .map_err(|error| SqlError::at(SqlErrorCode::Type, name.span, error.to_string()))?;
         folders.push(folder);

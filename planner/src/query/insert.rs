@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_core::connector::{Connector, is_read_once};
+use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{ChangelogMode, LimitSpec, OverwriteClause, TargetRead};
 use rainstorm_core::graph::{RestartStrategy, SourceSpec};
 use rainstorm_core::time::Zone;
@@ -71,7 +71,8 @@ fn target_of(
     table: &TableDefinition,
 ) -> Arc<TableDefinition> {
     let (mut table, semantics) = (table.with_options(&insert.options), context.semantics());
-    let option = table.implementation().and_then(Connector::time_zone_option);
+    let option =
+        table.implementation().and_then(|connector| connector.writing().time_zone_option());
     if let Some(key) = option.filter(|_| semantics.zone != Zone::UTC) {
         let zone = table.options.entry(key.to_owned());
         zone.or_insert_with(|| semantics.zone.to_string());
@@ -227,7 +228,7 @@ impl BoundInsert {
         let connector = self.table.implementation();
         let reads = sources.map(|source| {
             connector.map_or(TargetRead::Untracked, |connector| {
-                connector.target_read(&source.options, &self.table.options, is_batch)
+                connector.writing().target_read(&source.options, &self.table.options, is_batch)
             })
         });
         self.overwrite.then(|| OverwriteClause {

@@ -1,6 +1,5 @@
 //! Plans the statements that maintain the stored data of a table.
 
-use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::maintenance::{Maintenance, PartitionSpec};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
@@ -33,7 +32,7 @@ pub(crate) fn plan_maintenance(
         MaintenanceClause::Repair => ("ALTER TABLE … REPAIR", false),
     };
     let TableDefinition { name, connector, .. } = table;
-    if !table.implementation().is_some_and(Connector::can_maintain) {
+    if !table.implementation().is_some_and(|connector| connector.files().can_maintain()) {
         let message =
             format!("{statement} of a table with connector '{connector}' is not supported");
         return Err(unsupported(span, message).with_help("it applies to tables of files").into());

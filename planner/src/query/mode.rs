@@ -3,7 +3,7 @@
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
-use rainstorm_core::connector::{Connector, is_read_once};
+use rainstorm_core::connector::is_read_once;
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
@@ -81,7 +81,8 @@ impl Inputs {
                             inputs.with_dead_letters = Some(table.name.clone());
                         }
                         let connector = table.implementation();
-                        let is_file = connector.is_some_and(Connector::prefers_batch_mode);
+                        let is_file = connector
+                            .is_some_and(|connector| connector.reading().prefers_batch_mode());
                         inputs.are_files &= (is_file && !is_pipe) || table.is_built_in();
 
                         if !describe(table)?.bounded {

@@ -24,7 +24,8 @@ use crate::statement::{ColumnClause, TableOption};
 pub(crate) fn is_path(table: &TableDefinition, key: &str) -> bool {
     let accepted = accepted_options(&table.connector, &table.options);
     accepted.iter().find(|it| it.matches(key)).is_some_and(|it| it.spec.kind == OptionType::Path)
-        || table.implementation().and_then(|it| it.directory_option(&table.options)) == Some(key)
+        || table.implementation().and_then(|it| it.option_roles().directory_option(&table.options))
+            == Some(key)
 }
 
 /// Validates the options of a hint on a table, and makes the paths among them absolute.

@@ -68,10 +68,10 @@ pub(super) fn are_alike(old: &SourceSpec, new: &SourceSpec) -> bool {
         options.retain(|key, _| {
             following.is_none()
                 && !key.contains(' ')
-                && !implementation.is_for_connection(key)
-                && !implementation.is_for_writers(key)
+                && !implementation.option_roles().is_for_connection(key)
+                && !implementation.option_roles().is_for_writers(key)
                 && key != connector::files::MONITOR_INTERVAL
-                && Some(key.as_str()) != implementation.added_columns_option()
+                && Some(key.as_str()) != implementation.files().added_columns_option()
         });
         let table = [Arc::clone(&source.table_schema)];
         let filters = source.filters.iter().map(|filter| canonical_expression(filter, &table));

@@ -273,7 +273,10 @@ impl<'a> Inheritance<'a> {
         free: impl Iterator<Item = (usize, &'n Node<'n>)>,
     ) -> Fate {
         let table = &new.table;
-        if connector::named(&new.connector).and_then(|it| it.shared_log(&new.options)).is_some() {
+        if connector::named(&new.connector)
+            .and_then(|it| it.log().shared_log(&new.options))
+            .is_some()
+        {
             return Fate::New(format!("two jobs cannot share a position in the log of '{table}'"));
         }
         let mut cause = format!("the FROM clause has table '{table}' once more");

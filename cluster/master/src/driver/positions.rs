@@ -24,7 +24,7 @@ impl JobRunner {
         let position = |stage: &Stage| {
             let spec = stage.source.as_ref().filter(|it| it.query.is_none())?;
             // This runs at every checkpoint, and other sources may have thousands of splits.
-            named(&spec.connector).filter(|connector| connector.records_positions())?;
+            named(&spec.connector).filter(|connector| connector.log().records_positions())?;
             let enumerator = source_of(spec, &self.connectors, &memory).ok()?.enumerator()?;
             let unfinished = splits_of(stage)?.iter().filter(|state| !state.finished);
             let splits: Vec<Split> = unfinished.map(|state| state.split.clone()).collect();

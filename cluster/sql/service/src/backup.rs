@@ -219,7 +219,7 @@ impl Outside {
             if let Relation::Table(table) = relation {
                 self.note_table(&table.name, &table.connector, &table.options);
                 let has_slot = |source: &SharedSource| {
-                    !connector::named(&source.connector).is_some_and(Connector::reads_without_slot)
+                    connector::named(&source.connector).is_none_or(|known| known.log().needs_slot())
                 };
                 if let Some(source) = table.shared_source().filter(has_slot) {
                     self.sources.insert(catalog.name_of_source(table).to_owned(), source.id);
@@ -307,12 +307,12 @@ impl Outside {
                         if let Some(source) = &stage.source {
                             self.note_table(&source.table, &source.connector, &source.options);
                             let connector = connector::named(&source.connector);
-                            effects.extend(
-                                connector.and_then(|it| it.effect_of_reading(&source.options)),
-                            );
+                            effects.extend(connector.and_then(|it| {
+                                it.read_effects().effect_of_reading(&source.options)
+                            }));
                             let log = connector
-                                .filter(|connector| !connector.reads_without_slot())
-                                .and_then(|connector| connector.shared_log(&source.options));
+                                .filter(|connector| connector.log().needs_slot())
+                                .and_then(|connector| connector.log().shared_log(&source.options));
                             effects.extend(log.map(|log| format!("{USES_SLOT} of {log}")));
                         }
                         effects.extend(stage.sink.as_ref().and_then(|sink| self.note_sink(sink)));
@@ -343,7 +343,8 @@ impl Outside {
                 return true;
             };
             let created = connector::sink(sink, &self.context);
-            let keeps_progress = |it: &dyn Connector| it.has_files() || it.catalog().is_some();
+            let keeps_progress =
+                |it: &dyn Connector| it.files().has_files() || it.catalog().is_some();
             target_outside(name, options).is_none()
                 || match created.as_ref().ok().and_then(|sink| sink.outbox()) {
                     Some(outbox) => outbox.refuses_rollback(),
@@ -370,19 +371,23 @@ impl Outside {
 /// Returns where a sink writes, unless its rows are known to stay in the cluster.
 fn target_outside(connector: &str, options: &Options) -> Option<String> {
     let known = connector::named(connector);
-    let directory = known.and_then(|known| known.directory_option(options)).unwrap_or("path");
+    let directory =
+        known.and_then(|known| known.option_roles().directory_option(options)).unwrap_or("path");
     let stays_inside = options.get(directory).is_some_and(|path| is_in_sdfs(path))
-        || known.is_some_and(|known| known.log_directory().is_some() || known.discards_rows());
+        || known.is_some_and(|known| {
+            known.log().log_directory().is_some() || known.delivery().discards_rows()
+        });
     let unknown_place = || (!stays_inside).then(|| format!("another system ({connector})"));
     place_outside(connector, options).or_else(unknown_place)
 }
 
 /// Returns where a table's rows are stored, if they are stored outside SDFS.
 fn place_outside(connector: &str, options: &Options) -> Option<String> {
-    if connector::named(connector).is_some_and(|it| it.log_directory().is_some()) {
+    if connector::named(connector).is_some_and(|it| it.log().log_directory().is_some()) {
         return None;
     }
-    let directory = connector::named(connector).and_then(|it| it.directory_option(options));
+    let directory =
+        connector::named(connector).and_then(|it| it.option_roles().directory_option(options));
     match options.get(directory.unwrap_or("path")) {
         Some(path) => Some(path.clone()).filter(|path| !is_in_sdfs(path)),
         None => {

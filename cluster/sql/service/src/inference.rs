@@ -94,7 +94,7 @@ pub(crate) fn upstream_of(
 
 /// Returns the kind of catalog that a connector has.
 pub(crate) fn catalog_of(connector: &str) -> Result<&'static dyn TableCatalog> {
-    let found = rainstorm_core::connector::named(connector).and_then(Connector::catalog);
+    let found = rainstorm_core::connector::named(connector).and_then(<dyn Connector>::catalog);
     found.ok_or_else(|| Error::Invalid(format!("there is no catalog of type '{connector}'")))
 }
 

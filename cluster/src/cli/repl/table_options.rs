@@ -51,9 +51,9 @@ pub(super) fn values(text: &str, key: &str) -> BTreeSet<&'static str> {
         }
     }
     for connector in connectors(&given(text)) {
-        if connector.formats().iter().any(|slot| slot.option == key) {
+        if connector.declaration().formats().iter().any(|slot| slot.option == key) {
             values.extend(message_formats().map(MessageFormat::name));
-            values.extend(connector.own_formats());
+            values.extend(connector.declaration().own_formats());
         }
     }
     values
@@ -62,6 +62,7 @@ pub(super) fn values(text: &str, key: &str) -> BTreeSet<&'static str> {
 /// Returns the keys that can follow METADATA FROM.
 pub(super) fn metadata_keys(text: &str) -> BTreeSet<String> {
     let options = given(text);
-    let columns = connectors(&options).into_iter().flat_map(|it| it.metadata(&options));
+    let columns =
+        connectors(&options).into_iter().flat_map(|it| it.declaration().metadata(&options));
     columns.map(|column| column.key).collect()
 }

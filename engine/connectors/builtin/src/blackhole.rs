@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::capability::{Delivery, Extensions};
 use rainstorm_core::connector::{
     Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
     SinkWriter, TableOptions,
@@ -31,10 +32,6 @@ impl Connector for Blackhole {
         "blackhole"
     }
 
-    fn discards_rows(&self) -> bool {
-        true
-    }
-
     fn options(&self) -> &'static [OptionSpec] {
         &[HASH_ROWS]
     }
@@ -50,6 +47,16 @@ impl Connector for Blackhole {
         };
         let hashes_rows = Options::new(options).boolean(&HASH_ROWS)?;
         Ok(Arc::new(BlackholeSink { hashes_rows, ..BlackholeSink::default() }))
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { delivery: self, ..Extensions::default() }
+    }
+}
+
+impl Delivery for Blackhole {
+    fn discards_rows(&self) -> bool {
+        true
     }
 }
 

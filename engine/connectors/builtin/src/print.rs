@@ -12,6 +12,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::capability::{Delivery, Extensions};
 use rainstorm_core::connector::options::{OptionResult, check_keys, keys_of};
 use rainstorm_core::connector::{
     Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
@@ -68,10 +69,6 @@ impl Connector for Print {
         "print"
     }
 
-    fn discards_rows(&self) -> bool {
-        true
-    }
-
     fn options(&self) -> &'static [OptionSpec] {
         SPECS
     }
@@ -90,6 +87,16 @@ impl Connector for Print {
 
     fn time_zone_option(&self) -> Option<&'static str> {
         Some(TIME_ZONE)
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { delivery: self, ..Extensions::default() }
+    }
+}
+
+impl Delivery for Print {
+    fn discards_rows(&self) -> bool {
+        true
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::array::ArrayRef;
 use datafusion::logical_expr::Expr;
+use rainstorm_core::connector::capability::{Extensions, FileExport, OptionRoles};
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, ExportSpec};
 use rainstorm_core::connector::lookup::{LookupSource, ReloadedTable};
 use rainstorm_core::connector::timeline::ManagedScan;
@@ -57,12 +58,6 @@ impl Connector for Filesystem {
             && !["compaction.", "inference.", "lookup."]
                 .iter()
                 .any(|prefix| key.starts_with(prefix))
-    }
-
-    /// `retention` is not among them, because it removes rows from views too.
-    fn is_for_writers(&self, key: &str) -> bool {
-        ["csv.write-header", "auto-compaction"].contains(&key)
-            || ["compaction.", "sink."].iter().any(|prefix| key.starts_with(prefix))
     }
 
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {
@@ -212,11 +207,25 @@ impl Connector for Filesystem {
         Some(ADDED_COLUMNS.key)
     }
 
-    fn check_export(&self, file: &ExportSpec) -> rainstorm_core::Result<()> {
-        super::export::parse(file).map(drop)
-    }
-
     fn awaits_watermark(&self, options: &Values) -> bool {
         super::awaits_watermark(options)
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { option_roles: self, export: Some(self), ..Extensions::default() }
+    }
+}
+
+impl OptionRoles for Filesystem {
+    /// `retention` is not among them, because it removes rows from views too.
+    fn is_for_writers(&self, key: &str) -> bool {
+        ["csv.write-header", "auto-compaction"].contains(&key)
+            || ["compaction.", "sink."].iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
+impl FileExport for Filesystem {
+    fn check_export(&self, file: &ExportSpec) -> rainstorm_core::Result<()> {
+        super::export::parse(file).map(drop)
     }
 }

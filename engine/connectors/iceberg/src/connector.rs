@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use datafusion::logical_expr::Expr;
 use futures::FutureExt as _;
 use rainstorm_core::Result;
+use rainstorm_core::connector::capability::{Delivery, Extensions, OptionRoles, ReadEffects};
 use rainstorm_core::connector::inference::{ColumnLookup, TableCatalog, TableVersion};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
@@ -72,22 +73,6 @@ impl Connector for Iceberg {
         sink::create(spec, context)
     }
 
-    fn catalog(&self) -> Option<&dyn TableCatalog> {
-        Some(self)
-    }
-
-    fn directory_option(&self, options: &Values) -> Option<&'static str> {
-        // The warehouse of a REST catalog is a name.
-        let kind = options.get(CATALOG_TYPE.key);
-        let is_rest =
-            kind.map_or(options.contains_key(URI.key), |it| it.trim().eq_ignore_ascii_case("rest"));
-        (!is_rest).then_some(WAREHOUSE.key)
-    }
-
-    fn commit_interval(&self, values: &Values) -> Option<Duration> {
-        options::commit_interval(values).ok()
-    }
-
     fn overlap(&self, one: &Values, other: &Values) -> bool {
         let place = |values: &Values| {
             let address = [URI, WAREHOUSE, PREFIX, TABLE].map(|option| {
@@ -99,22 +84,9 @@ impl Connector for Iceberg {
         place(one) == place(other)
     }
 
-    fn records_positions(&self) -> bool {
-        true
-    }
-
     fn identifies_data(&self, key: &str) -> bool {
         let options = [WAREHOUSE, DATABASE, TABLE, BRANCH, TAG, SNAPSHOT_ID, AS_OF, STREAMING];
         options.iter().chain(&[PREFIX, DEFAULT_DATABASE]).any(|option| option.matches(key))
-    }
-
-    fn is_for_connection(&self, key: &str) -> bool {
-        // The last two do not affect the rows either, so a sink continues when they change.
-        ![WAREHOUSE.key, CATALOG_TYPE.key, PREFIX.key, DEFAULT_DATABASE.key].contains(&key)
-            && CATALOG_OPTIONS
-                .iter()
-                .chain(&[MAINTENANCE, TAGS_UPSERTS])
-                .any(|option| option.matches(key))
     }
 
     fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
@@ -126,6 +98,47 @@ impl Connector for Iceberg {
 
     fn prefers_batch_mode(&self) -> bool {
         true
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions {
+            option_roles: self,
+            read_effects: self,
+            delivery: self,
+            catalog: Some(self),
+            ..Extensions::default()
+        }
+    }
+}
+
+impl OptionRoles for Iceberg {
+    fn directory_option(&self, options: &Values) -> Option<&'static str> {
+        // The warehouse of a REST catalog is a name.
+        let kind = options.get(CATALOG_TYPE.key);
+        let is_rest =
+            kind.map_or(options.contains_key(URI.key), |it| it.trim().eq_ignore_ascii_case("rest"));
+        (!is_rest).then_some(WAREHOUSE.key)
+    }
+
+    fn is_for_connection(&self, key: &str) -> bool {
+        // The last two do not affect the rows either, so a sink continues when they change.
+        ![WAREHOUSE.key, CATALOG_TYPE.key, PREFIX.key, DEFAULT_DATABASE.key].contains(&key)
+            && CATALOG_OPTIONS
+                .iter()
+                .chain(&[MAINTENANCE, TAGS_UPSERTS])
+                .any(|option| option.matches(key))
+    }
+}
+
+impl ReadEffects for Iceberg {
+    fn retains_for_readers(&self) -> bool {
+        true
+    }
+}
+
+impl Delivery for Iceberg {
+    fn commit_interval(&self, values: &Values) -> Option<Duration> {
+        options::commit_interval(values).ok()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_core::connector::capability::{Extensions, ReadEffects};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, SourceMode,
     SourceRef, TableOptions,
@@ -31,10 +32,6 @@ pub struct UpsertKafka;
 impl Connector for Kafka {
     fn name(&self) -> &'static str {
         TableKind::Plain.connector()
-    }
-
-    fn effect_of_reading(&self, options: &Values) -> Option<String> {
-        commits_to_group(options)
     }
 
     fn options(&self) -> &'static [OptionSpec] {
@@ -76,15 +73,21 @@ impl Connector for Kafka {
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
         Ok(with_dead_letters(sink::create(TableKind::Plain, spec, context)?, spec))
     }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { read_effects: self, ..Extensions::default() }
+    }
+}
+
+impl ReadEffects for Kafka {
+    fn effect_of_reading(&self, options: &Values) -> Option<String> {
+        commits_to_group(options)
+    }
 }
 
 impl Connector for UpsertKafka {
     fn name(&self) -> &'static str {
         TableKind::Upsert.connector()
-    }
-
-    fn effect_of_reading(&self, options: &Values) -> Option<String> {
-        commits_to_group(options)
     }
 
     fn options(&self) -> &'static [OptionSpec] {
@@ -137,6 +140,16 @@ impl Connector for UpsertKafka {
 
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
         Ok(with_dead_letters(sink::create(TableKind::Upsert, spec, context)?, spec))
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { read_effects: self, ..Extensions::default() }
+    }
+}
+
+impl ReadEffects for UpsertKafka {
+    fn effect_of_reading(&self, options: &Values) -> Option<String> {
+        commits_to_group(options)
     }
 }
 

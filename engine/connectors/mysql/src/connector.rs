@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
+use rainstorm_core::connector::capability::{Extensions, Mirroring, OptionRoles};
 use rainstorm_core::connector::upstream::Upstream;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SourceMode, SourceRef, TableLayout, TableOptions,
@@ -76,14 +77,35 @@ impl Connector for MysqlCdc {
         Server::parse(options, &ConnectorContext::for_planning()).ok().map(|it| it.to_string())
     }
 
-    fn reads_without_slot(&self) -> bool {
-        true
-    }
-
     fn progress_metadata(&self) -> Option<&'static str> {
         Some(COMMIT_TIME)
     }
 
+    fn identifies_data(&self, key: &str) -> bool {
+        [options::DATABASE.key, options::TABLE.key].contains(&key)
+    }
+
+    fn warnings(&self, options: &Values) -> Vec<String> {
+        let ignored = options.keys().filter(|key| options::is_ignored(key));
+        ignored.map(|key| format!("option '{key}' has no effect")).collect()
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { option_roles: self, mirroring: Some(self), ..Extensions::default() }
+    }
+}
+
+impl OptionRoles for MysqlCdc {
+    fn is_for_connection(&self, key: &str) -> bool {
+        use options::{
+            DEBEZIUM_SSL_MODE, HOST, PASSWORD, PORT, SSL_CA, SSL_MODE, USE_SSL, USERNAME,
+        };
+        let own = [HOST, PORT, USERNAME, PASSWORD, SSL_MODE, DEBEZIUM_SSL_MODE, USE_SSL, SSL_CA];
+        own.iter().any(|option| option.key == key) || options::is_ignored(key)
+    }
+}
+
+impl Mirroring for MysqlCdc {
     fn upstream(
         &self,
         options: &Values,
@@ -94,21 +116,8 @@ impl Connector for MysqlCdc {
         Ok(Arc::new(Mirror::parse(options, context)?))
     }
 
-    fn identifies_data(&self, key: &str) -> bool {
-        [options::DATABASE.key, options::TABLE.key].contains(&key)
-    }
-
-    fn is_for_connection(&self, key: &str) -> bool {
-        use options::{
-            DEBEZIUM_SSL_MODE, HOST, PASSWORD, PORT, SSL_CA, SSL_MODE, USE_SSL, USERNAME,
-        };
-        let own = [HOST, PORT, USERNAME, PASSWORD, SSL_MODE, DEBEZIUM_SSL_MODE, USE_SSL, SSL_CA];
-        own.iter().any(|option| option.key == key) || options::is_ignored(key)
-    }
-
-    fn warnings(&self, options: &Values) -> Vec<String> {
-        let ignored = options.keys().filter(|key| options::is_ignored(key));
-        ignored.map(|key| format!("option '{key}' has no effect")).collect()
+    fn reads_without_slot(&self) -> bool {
+        true
     }
 }
 

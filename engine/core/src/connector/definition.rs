@@ -3,17 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arrow::array::ArrayRef;
 use arrow::util::display::array_value_to_string;
 use datafusion::logical_expr::Expr;
 use futures::future::BoxFuture;
 
-use super::files::ExportSpec;
-use super::inference::TableCatalog;
+use super::capability::Extensions;
 use super::lookup::LookupSource;
-use super::upstream::Upstream;
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
 use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec, TargetRead};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject};
@@ -69,10 +66,13 @@ pub struct FormatSlot {
 
 /// A kind of table, named by the option `'connector'`.
 ///
+/// Only [`name`](Self::name), [`options`](Self::options) and [`describe`](Self::describe) are required.
 /// No method does I/O before its result is used, because the planner calls them too.
 pub trait Connector: Debug + Send + Sync {
     /// Returns the name, as in `'connector' = 'kafka'`.
     fn name(&self) -> &'static str;
+
+    // Declaration: the options, formats and metadata columns of a table.
 
     /// Returns the options. Those of formats, and those that every source takes, are not listed.
     fn options(&self) -> &'static [OptionSpec];
@@ -85,12 +85,6 @@ pub trait Connector: Debug + Send + Sync {
 
     /// Returns the formats that those options may name beside the message formats.
     fn own_formats(&self) -> &'static [&'static str] {
-        &[]
-    }
-
-    /// Returns the formats whose options a table accepts, whichever format it names.
-    #[doc(hidden)]
-    fn implied_formats(&self) -> &'static [&'static str] {
         &[]
     }
 
@@ -112,144 +106,9 @@ pub trait Connector: Debug + Send + Sync {
     /// If an option is missing or invalid, or a column is not supported.
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities>;
 
-    /// Creates the source of a table.
-    ///
-    /// # Errors
-    /// If the table cannot be read with its options.
-    fn source(&self, spec: &SourceSpec, _context: &ConnectorContext) -> OptionResult<SourceRef> {
-        let (table, name) = (&spec.table, self.name());
-        let message = format!("table '{table}' cannot be read: connector '{name}' only writes");
-        Err(OptionError::new(OptionSubject::Connector, message))
-    }
-
-    /// Creates the sink of a table.
-    ///
-    /// # Errors
-    /// If the table cannot be written with its options.
-    fn sink(&self, spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
-        let (table, name) = (&spec.table, self.name());
-        let message = format!("table '{table}' cannot be written: connector '{name}' only reads");
-        Err(OptionError::new(OptionSubject::Connector, message))
-    }
-
-    /// Returns whether a lookup join asks [`lookup`](Self::lookup) for rows, instead of reading the
-    /// table once.
-    fn answers_lookups(&self, _options: &Values) -> bool {
-        false
-    }
-
-    /// Creates the source that answers lookups by these columns of `spec.schema`.
-    ///
-    /// # Errors
-    /// If the table cannot be looked up by these columns.
-    fn lookup(
-        &self,
-        spec: &SourceSpec,
-        _keys: &[usize],
-        _context: &ConnectorContext,
-    ) -> OptionResult<Box<dyn LookupSource>> {
-        let message = format!("table '{}' does not answer lookups", spec.table);
-        Err(OptionError::new(OptionSubject::Connector, message))
-    }
-
-    /// Returns the name of the log that a table is read from, if all tables of a job with that log
-    /// must be read by one source. That source gets them as [`SharedTable`](super::SharedTable)s.
-    fn shared_log(&self, _options: &Values) -> Option<String> {
-        None
-    }
-
-    /// Returns whether reading a log changes nothing in its database, which then has no replication
-    /// slot for the reader. A cluster that is restored from a backup continues to read such a log.
-    #[doc(hidden)]
-    fn reads_without_slot(&self) -> bool {
-        false
-    }
-
-    /// Says how reading a table changes another system, other than by a replication slot, if it does. A
-    /// cluster that is restored from a backup does not resume such a reader by itself.
-    #[doc(hidden)]
-    fn effect_of_reading(&self, _options: &Values) -> Option<String> {
-        None
-    }
-
-    /// Returns whether its sink stores and sends nothing. A cluster that is restored from a backup assumes
-    /// that any other sink without a path in SDFS changes another system.
-    #[doc(hidden)]
-    fn discards_rows(&self) -> bool {
-        false
-    }
-
-    /// Returns the key of the metadata column whose time is the progress of a shared source.
-    fn progress_metadata(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Creates the database that CREATE SOURCE mirrors with these options, whose keys are known to be
-    /// declared. `id` tells the source from all others. It has 32 hexadecimal digits.
-    ///
-    /// # Errors
-    /// If the connector mirrors no database, or an option is missing, invalid or only for a table.
-    #[doc(hidden)]
-    fn upstream(
-        &self,
-        _options: &Values,
-        _id: &str,
-        _context: &ConnectorContext,
-    ) -> OptionResult<Arc<dyn Upstream>> {
-        let message = format!("connector '{}' cannot mirror a database", self.name());
-        Err(OptionError::new(OptionSubject::Connector, message))
-    }
-
-    /// Returns the catalog of its tables, if CREATE CATALOG accepts the connector as a type.
-    #[doc(hidden)]
-    fn catalog(&self) -> Option<&dyn TableCatalog> {
-        None
-    }
-
-    /// Returns the key of an option that is a path only together with these other options.
-    #[doc(hidden)]
-    fn directory_option(&self, _options: &Values) -> Option<&'static str> {
-        None
-    }
-
-    /// Returns how often a table is committed, if that is too costly for every second. It is the
-    /// default freshness of a sink.
-    #[doc(hidden)]
-    fn commit_interval(&self, _options: &Values) -> Option<Duration> {
-        None
-    }
-
-    /// Releases what a source held, given the options of its [`Lease`](super::Lease). It succeeds if
-    /// that is gone already.
-    fn release(
-        &self,
-        _options: Values,
-        _context: ConnectorContext,
-    ) -> BoxFuture<'static, Result<()>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    /// Returns how many bytes of log the other system keeps for a [`Lease`](super::Lease) with these
-    /// options, if that is known.
-    #[doc(hidden)]
-    fn retained_bytes(
-        &self,
-        _options: Values,
-        _context: ConnectorContext,
-    ) -> BoxFuture<'static, Result<Option<u64>>> {
-        Box::pin(std::future::ready(Ok(None)))
-    }
-
-    /// Returns the directory under which CREATE TABLE chooses the option `path`, if Rainstorm keeps
-    /// a log of the table's rows there. Such a table must be in the shared catalog.
-    fn log_directory(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Returns whether the positions of its readers are recorded, so that their data is retained.
-    #[doc(hidden)]
-    fn records_positions(&self) -> bool {
-        self.log_directory().is_some()
+    /// Returns warnings about a valid table, such as options that are ignored.
+    fn warnings(&self, _options: &Values) -> Vec<String> {
+        Vec::new()
     }
 
     /// Returns whether an option says *which* data the table has, as a topic does. A stopped job
@@ -266,41 +125,20 @@ pub trait Connector: Debug + Send + Sync {
         true
     }
 
-    /// Returns whether an option says only how rows are accepted, written or kept. No source uses
-    /// it, so it can be changed while a materialized view reads the table.
-    #[doc(hidden)]
-    fn is_for_writers(&self, key: &str) -> bool {
-        key.starts_with("sink.")
-    }
+    // Reading: how a table is scanned.
 
-    /// Returns whether an option says only where the other system is, or how to log in. It can be changed
-    /// while a materialized view reads the table. The default knows the usual names.
-    #[doc(hidden)]
-    fn is_for_connection(&self, key: &str) -> bool {
-        const NAMES: [&str; 5] = ["hostname", "port", "url", "username", "password"];
-        const PREFIXES: [&str; 7] =
-            ["ssl", "connect", "debezium.database.", "properties.", "s3.", "azure.", "gcs."];
-        const OF_REGISTRY: [&str; 4] = [".url", ".basic-auth.", ".bearer-auth.", ".ssl."];
-        // These properties of Kafka choose the rows.
-        const READING: [&str; 3] = ["isolation.level", "auto.offset.reset", "group.id"];
-        let is_named = NAMES.contains(&key)
-            || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-            || OF_REGISTRY.iter().any(|part| key.contains(part));
-        is_named && key != "connector" && !READING.iter().any(|name| key.ends_with(name))
-    }
-
-    /// Returns warnings about a valid table, such as options that are ignored.
-    fn warnings(&self, _options: &Values) -> Vec<String> {
-        Vec::new()
+    /// Creates the source of a table.
+    ///
+    /// # Errors
+    /// If the table cannot be read with its options.
+    fn source(&self, spec: &SourceSpec, _context: &ConnectorContext) -> OptionResult<SourceRef> {
+        let (table, name) = (&spec.table, self.name());
+        let message = format!("table '{table}' cannot be read: connector '{name}' only writes");
+        Err(OptionError::new(OptionSubject::Connector, message))
     }
 
     /// Returns whether the source applies `filter` exactly if it is in [`SourceSpec::filters`].
     fn enforces(&self, _table: &TableOptions, _filter: &Expr) -> bool {
-        false
-    }
-
-    /// Returns whether rows written to one table may be read from the other.
-    fn overlap(&self, _one: &Values, _other: &Values) -> bool {
         false
     }
 
@@ -326,19 +164,95 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
+    /// Returns the number of rows of a table, if its options say so. Joins are ordered by it.
+    fn declared_rows(&self, _options: &Values) -> Option<u64> {
+        None
+    }
+
     /// Adds to the options of a source what follows from a column's declared length, as in
     /// `VARCHAR(10)`. The Arrow type does not have it.
     fn add_declared_length(&self, _options: &mut Values, _column: &str, _length: u64) {}
+
+    // Lookups: how a lookup join asks a table for rows.
+
+    /// Returns whether a lookup join asks [`lookup`](Self::lookup) for rows, instead of reading the
+    /// table once.
+    fn answers_lookups(&self, _options: &Values) -> bool {
+        false
+    }
+
+    /// Creates the source that answers lookups by these columns of `spec.schema`.
+    ///
+    /// # Errors
+    /// If the table cannot be looked up by these columns.
+    fn lookup(
+        &self,
+        spec: &SourceSpec,
+        _keys: &[usize],
+        _context: &ConnectorContext,
+    ) -> OptionResult<Box<dyn LookupSource>> {
+        let message = format!("table '{}' does not answer lookups", spec.table);
+        Err(OptionError::new(OptionSubject::Connector, message))
+    }
+
+    // Log: the log that tables are read from, and the leases on it.
+
+    /// Returns the name of the log that a table is read from, if all tables of a job with that log
+    /// must be read by one source. That source gets them as [`SharedTable`](super::SharedTable)s.
+    fn shared_log(&self, _options: &Values) -> Option<String> {
+        None
+    }
+
+    /// Returns the key of the metadata column whose time is the progress of a shared source.
+    fn progress_metadata(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Releases what a source held, given the options of its [`Lease`](super::Lease). It succeeds if
+    /// that is gone already.
+    fn release(
+        &self,
+        _options: Values,
+        _context: ConnectorContext,
+    ) -> BoxFuture<'static, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Returns the directory under which CREATE TABLE chooses the option `path`, if Rainstorm keeps
+    /// a log of the table's rows there. Such a table must be in the shared catalog.
+    fn log_directory(&self) -> Option<&'static str> {
+        None
+    }
+
+    // Writing: how a table is written.
+
+    /// Creates the sink of a table.
+    ///
+    /// # Errors
+    /// If the table cannot be written with its options.
+    fn sink(&self, spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
+        let (table, name) = (&spec.table, self.name());
+        let message = format!("table '{table}' cannot be written: connector '{name}' only reads");
+        Err(OptionError::new(OptionSubject::Connector, message))
+    }
 
     /// Returns whether one subtask writes the table, unless it sets `sink.parallelism`.
     fn has_one_writer(&self, _options: &Values) -> bool {
         false
     }
 
-    /// Returns whether the other system acts on each change, as the receiver of a webhook does. It then
-    /// gets net changes by default and those of a key in order, and its refusal suspends a sink.
-    #[doc(hidden)]
-    fn notifies(&self) -> bool {
+    /// Returns whether the sink needs the watermark of its input.
+    fn awaits_watermark(&self, _options: &Values) -> bool {
+        false
+    }
+
+    /// Returns the key of the sink's option that defaults to the session's time zone.
+    fn time_zone_option(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns whether rows written to one table may be read from the other.
+    fn overlap(&self, _one: &Values, _other: &Values) -> bool {
         false
     }
 
@@ -364,10 +278,7 @@ pub trait Connector: Debug + Send + Sync {
         TargetRead::Untracked
     }
 
-    /// Returns the number of rows of a table, if its options say so. Joins are ordered by it.
-    fn declared_rows(&self, _options: &Values) -> Option<u64> {
-        None
-    }
+    // Files: what can be done with the stored files of a table.
 
     /// Returns whether the splits of a table are files.
     fn has_files(&self) -> bool {
@@ -391,23 +302,22 @@ pub trait Connector: Debug + Send + Sync {
         None
     }
 
-    /// Checks that COPY can write a file.
-    ///
-    /// # Errors
-    /// `Invalid` if an option is invalid, or a column is not supported.
+    /// Returns the capabilities that are not part of the released interface.
     #[doc(hidden)]
-    fn check_export(&self, _file: &ExportSpec) -> Result<()> {
-        Err(Error::Invalid(format!("COPY cannot write with connector '{}'", self.name())))
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions::default()
     }
 
-    /// Returns whether the sink needs the watermark of its input.
-    fn awaits_watermark(&self, _options: &Values) -> bool {
-        false
+    /// Short for [`Delivery::notifies`](super::capability::Delivery::notifies).
+    #[doc(hidden)]
+    fn notifies(&self) -> bool {
+        self.extensions().delivery.notifies()
     }
 
-    /// Returns the key of the sink's option that defaults to the session's time zone.
-    fn time_zone_option(&self) -> Option<&'static str> {
-        None
+    /// Short for [`OptionRoles::is_for_connection`](super::capability::OptionRoles::is_for_connection).
+    #[doc(hidden)]
+    fn is_for_connection(&self, key: &str) -> bool {
+        self.extensions().option_roles.is_for_connection(key)
     }
 }
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::named;
 use super::registry::find;
-use crate::Result;
 use crate::graph::TargetRead;
+use crate::{Error, Result};
 
 type Values = BTreeMap<String, String>;
 
@@ -48,7 +48,9 @@ impl ExportSpec {
     /// `Invalid` if an option is invalid, or the format does not support a column.
     pub fn new(options: Values, schema: SchemaRef) -> Result<Self> {
         let spec = Self { options, schema };
-        find(DEFAULT_CONNECTOR)?.check_export(&spec)?;
+        let unable =
+            || Error::Invalid(format!("COPY cannot write with connector '{DEFAULT_CONNECTOR}'"));
+        find(DEFAULT_CONNECTOR)?.export().ok_or_else(unable)?.check_export(&spec)?;
         Ok(spec)
     }
 
@@ -65,6 +67,6 @@ impl TargetRead {
     #[must_use]
     pub fn of(source: &Values, target: &Values, is_batch: bool) -> Self {
         let files = named(DEFAULT_CONNECTOR);
-        files.map_or(Self::Untracked, |files| files.target_read(source, target, is_batch))
+        files.map_or(Self::Untracked, |files| files.writing().target_read(source, target, is_batch))
     }
 }

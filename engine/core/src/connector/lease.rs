@@ -9,7 +9,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
-use super::{ConnectorContext, named};
+use super::{Connector, ConnectorContext, named};
 use crate::{Error, JobId, Result};
 
 const DIRECTORY: &str = "sdfs:///catalog/_leases";
@@ -58,8 +58,10 @@ impl HeldLease {
     /// # Errors
     /// Errors of the connector.
     pub async fn retained_bytes(&self, context: &ConnectorContext) -> Result<Option<u64>> {
-        let Some(connector) = named(&self.connector) else { return Ok(None) };
-        connector.retained_bytes(self.lease.options.clone(), context.clone()).await
+        let Some(mirroring) = named(&self.connector).and_then(<dyn Connector>::mirroring) else {
+            return Ok(None);
+        };
+        mirroring.retained_bytes(self.lease.options.clone(), context.clone()).await
     }
 }
 
@@ -214,7 +216,7 @@ impl LeaseStore {
     async fn release(&self, path: &Path, file: &Value) -> Result<()> {
         let Some(connector) = file["connector"].as_str().and_then(named) else { return Ok(()) };
         let options = serde_json::from_value(file["options"].clone()).unwrap_or_default();
-        if let Err(error) = connector.release(options, self.context.clone()).await {
+        if let Err(error) = connector.log().release(options, self.context.clone()).await {
             tracing::warn!(lease = file["name"].as_str(), %error, "cannot release a lease; retrying");
             return Ok(());
         }

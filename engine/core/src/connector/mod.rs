@@ -35,6 +35,8 @@
 //!    of all subtasks. The call can be repeated after a failure, so it must be idempotent.
 //! 4. If the job is restored from an older checkpoint, [`Sink::roll_back`] undoes later commits.
 
+#[doc(hidden)]
+pub mod capability;
 mod definition;
 mod details;
 mod divisible;

@@ -203,7 +203,7 @@ pub trait Log: Send {
     }
 }
 
-/// A database whose tables can be mirrored. [`Connector::upstream`](super::Connector::upstream)
+/// A database whose tables can be mirrored. [`Mirroring`](super::capability::Mirroring)
 /// creates it.
 #[async_trait]
 pub trait Upstream: Debug + Send + Sync {

@@ -197,7 +197,7 @@ fn computed_from(table: &TableDefinition) -> Vec<String> {
 
 /// Returns whether the connector of a table reads messages in a format.
 fn has_messages(table: &TableDefinition) -> bool {
-    table.implementation().is_some_and(|connector| !connector.formats().is_empty())
+    table.implementation().is_some_and(|connector| !connector.declaration().formats().is_empty())
 }
 
 /// Makes the source of a changelog table with a key emit each line as an upsert, in their order.

@@ -124,8 +124,9 @@ impl Lowering<'_> {
                     steps.insert(0, (Arc::clone(self.flow.schema(id)), step.clone()));
                 }
                 FlowKind::Source(source) => {
-                    let answers =
-                        connector::named(&source.connector)?.answers_lookups(&source.options);
+                    let answers = connector::named(&source.connector)?
+                        .lookups()
+                        .answers_lookups(&source.options);
                     return answers.then(|| ((**source).clone(), steps));
                 }
                 _ => return None,

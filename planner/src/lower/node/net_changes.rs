@@ -1,7 +1,6 @@
 //! Lowers the option that gives a table only the net changes of each checkpoint.
 
 use datafusion::error::Result;
-use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::options::SINK_CHANGES;
 use rainstorm_core::graph::{ChangelogMode, NetChangesSpec, OperatorSpec};
 
@@ -25,7 +24,12 @@ impl Lowering<'_> {
         let is_sink = TableDefinition::is_target_of_sink(&table.name);
         let is_wanted = match table.options.get(SINK_CHANGES.key) {
             Some(changes) => changes.trim().eq_ignore_ascii_case("net"),
-            None => is_sink || table.implementation().is_some_and(Connector::notifies),
+            None => {
+                is_sink
+                    || table
+                        .implementation()
+                        .is_some_and(|connector| connector.delivery().notifies())
+            }
         };
         // A sink reads the net changes of each tick, but all retractions before the insertions.
         let is_net = is_sink && (key.is_empty() || is_in_key_order(query, key));

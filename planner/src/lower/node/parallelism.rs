@@ -24,8 +24,9 @@ impl Lowering<'_> {
         tasks: usize,
     ) -> Result<(Port, usize)> {
         let Some(asked) = self.asked_for(table, &SINK_PARALLELISM)? else {
-            let is_alone =
-                table.implementation().is_some_and(|it| it.has_one_writer(&table.options));
+            let is_alone = table
+                .implementation()
+                .is_some_and(|it| it.writing().has_one_writer(&table.options));
             return Ok((port, if is_alone { 1 } else { tasks }));
         };
         let key = table.physical_indices(&table.primary_key);

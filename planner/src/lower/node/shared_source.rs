@@ -17,7 +17,7 @@ use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
 use rainstorm_core::connector::{
-    CONTROL_COLUMNS, Connector, DEAD_LETTER_TABLE, ErrorPolicy, ON_ERROR, SharedTable, TableLayout,
+    CONTROL_COLUMNS, DEAD_LETTER_TABLE, ErrorPolicy, ON_ERROR, SharedTable, TableLayout,
     accepted_options,
 };
 use rainstorm_core::graph::{
@@ -42,7 +42,7 @@ pub(in crate::lower) struct SharedSource {
 
 /// Returns the name of the log that a table shares with others, if it does.
 pub(super) fn shared_log(table: &TableDefinition) -> Option<String> {
-    let log = table.implementation()?.shared_log(&table.options)?;
+    let log = table.implementation()?.log().shared_log(&table.options)?;
     Some(format!("{} {log}", table.connector))
 }
 
@@ -160,7 +160,7 @@ pub(super) fn watermark_rule(
     if site.lookups > 0 {
         return Ok(Some(ReplaceWatermarkSpec::CaughtUp));
     }
-    let key = site.table.implementation().and_then(Connector::progress_metadata);
+    let key = site.table.implementation().and_then(|connector| connector.log().progress_metadata());
     let field = key.and_then(|key| {
         site.table
             .physical_schema()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_core::OperatorId;
-use rainstorm_core::connector::{Connector, SINK_PARALLELISM, SinkMode, data_identity, named};
+use rainstorm_core::connector::{SINK_PARALLELISM, SinkMode, data_identity, named};
 use rainstorm_core::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, OverwriteClause, SinkRequest, SinkSpec,
     SinkTarget, SourceSpec,
@@ -93,8 +93,8 @@ impl Lowering<'_> {
             let key = spec.upsert_key.clone().filter(|key| !key.is_empty()).unwrap_or_else(row);
             return Ok((nodes, Distribution::Keys(key)));
         }
-        let is_ordered =
-            is_redistributed && table.implementation().is_some_and(Connector::notifies);
+        let is_ordered = is_redistributed
+            && table.implementation().is_some_and(|connector| connector.delivery().notifies());
         if key.is_empty() || !(retracts || is_replayed || is_ordered || table.has_upserts()) {
             return Ok((nodes, Distribution::Forward));
         }
@@ -169,7 +169,9 @@ impl Lowering<'_> {
             );
             return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, self.span, message)));
         };
-        if overwrite && !table.implementation().is_some_and(Connector::can_overwrite) {
+        if overwrite
+            && !table.implementation().is_some_and(|connector| connector.writing().can_overwrite())
+        {
             return self.unsupported(
                 format!("INSERT OVERWRITE into a table with connector '{}'", table.connector),
                 "use INSERT INTO",
@@ -201,8 +203,9 @@ impl Lowering<'_> {
                 "insertions only"
             },
         );
-        let writes_changelogs = named(&table.connector)
-            .is_some_and(|it| it.options().iter().any(|it| it.matches("changelog.column")));
+        let writes_changelogs = named(&table.connector).is_some_and(|it| {
+            it.declaration().options().iter().any(|it| it.matches("changelog.column"))
+        });
         let help = match mode {
             _ if table.table_catalog().is_some()
                 && TableDefinition::is_target_of_sink(&table.name) =>

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
-use rainstorm_core::connector::{Connector, named};
+use rainstorm_core::connector::named;
 use rainstorm_core::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
@@ -28,7 +28,8 @@ const NAMED_MAX: usize = 10;
 /// Refuses a new table that no request could name, because it would not be in the shared catalog.
 fn check_logs(steps: &[Step], has_session: bool) -> Result<(), Stop> {
     for CreatedTable { table, .. } in created_by(steps) {
-        let has_log = named(&table.connector).and_then(Connector::log_directory).is_some();
+        let has_log =
+            named(&table.connector).and_then(|connector| connector.log().log_directory()).is_some();
         if has_log && (table.temporary || !has_session) {
             return Err(invalid(format!(
                 "table '{}' receives rows by its name, so it must be in the catalog: create it \

@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::{DataType, TimeUnit};
+use rainstorm_core::connector::capability::{Extensions, OptionRoles};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SourceRef, TableOptions, enumerated,
 };
@@ -66,11 +67,6 @@ impl Connector for Http {
         &ALL
     }
 
-    /// Each request names its own format.
-    fn implied_formats(&self) -> &'static [&'static str] {
-        &["csv", "json"]
-    }
-
     fn formats(&self) -> &'static [FormatSlot] {
         &[FormatSlot { option: options::FORMAT.key, prefix: "" }]
     }
@@ -96,13 +92,24 @@ impl Connector for Http {
         key == options::PATH.key
     }
 
+    fn log_directory(&self) -> Option<&'static str> {
+        Some(DIRECTORY)
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { option_roles: self, ..Extensions::default() }
+    }
+}
+
+impl OptionRoles for Http {
+    /// Each request names its own format.
+    fn implied_formats(&self) -> &'static [&'static str] {
+        &["csv", "json"]
+    }
+
     /// A body is decoded before it is stored, and a log keeps every row that a job has yet to read.
     fn is_for_writers(&self, key: &str) -> bool {
         options::FOR_WRITERS.iter().chain(TEXT_OPTIONS).any(|option| option.matches(key))
             || ["csv.", "json."].iter().any(|prefix| key.starts_with(prefix))
-    }
-
-    fn log_directory(&self) -> Option<&'static str> {
-        Some(DIRECTORY)
     }
 }

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_core::connector::capability::{Delivery, Extensions, OptionRoles};
 use rainstorm_core::connector::outbox::{Outbox, Stager};
 use rainstorm_core::connector::{
     Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
@@ -61,14 +62,22 @@ impl Connector for Webhook {
         Ok(Arc::new(WebhookSink { settings, key, outbox }))
     }
 
-    fn is_for_connection(&self, key: &str) -> bool {
-        options::OF_CONNECTION.iter().any(|option| option.matches(key))
-    }
-
     fn has_one_writer(&self, _options: &BTreeMap<String, String>) -> bool {
         true
     }
 
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { option_roles: self, delivery: self, ..Extensions::default() }
+    }
+}
+
+impl OptionRoles for Webhook {
+    fn is_for_connection(&self, key: &str) -> bool {
+        options::OF_CONNECTION.iter().any(|option| option.matches(key))
+    }
+}
+
+impl Delivery for Webhook {
     fn notifies(&self) -> bool {
         true
     }

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, TimeUnit};
 use futures::future::BoxFuture;
 use rainstorm_core::Result;
+use rainstorm_core::connector::capability::{Extensions, Mirroring};
 use rainstorm_core::connector::upstream::Upstream;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SourceMode, SourceRef, TableOptions, enumerated,
@@ -95,15 +96,6 @@ impl Connector for PostgresCdc {
         Some(COMMIT_TIME)
     }
 
-    fn upstream(
-        &self,
-        options: &Values,
-        id: &str,
-        context: &ConnectorContext,
-    ) -> OptionResult<Arc<dyn Upstream>> {
-        Ok(Arc::new(mirror::Mirror::parse(options, id, context)?))
-    }
-
     fn release(
         &self,
         options: Values,
@@ -117,18 +109,6 @@ impl Connector for PostgresCdc {
                 Some(publication) => mirror::drop_publication(&server, publication).await,
                 None => Ok(()),
             }
-        })
-    }
-
-    fn retained_bytes(
-        &self,
-        options: Values,
-        context: ConnectorContext,
-    ) -> BoxFuture<'static, Result<Option<u64>>> {
-        Box::pin(async move {
-            let name = options.get(options::SLOT.key).cloned().unwrap_or_default();
-            let connection = options::server(&options, &context)?.connect().await?;
-            Ok(slot::Slot::find(&connection, &name).await?.and_then(|slot| slot.retained_bytes))
         })
     }
 
@@ -146,5 +126,32 @@ impl Connector for PostgresCdc {
             warnings.push(warning.to_owned());
         }
         warnings
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { mirroring: Some(self), ..Extensions::default() }
+    }
+}
+
+impl Mirroring for PostgresCdc {
+    fn upstream(
+        &self,
+        options: &Values,
+        id: &str,
+        context: &ConnectorContext,
+    ) -> OptionResult<Arc<dyn Upstream>> {
+        Ok(Arc::new(mirror::Mirror::parse(options, id, context)?))
+    }
+
+    fn retained_bytes(
+        &self,
+        options: Values,
+        context: ConnectorContext,
+    ) -> BoxFuture<'static, Result<Option<u64>>> {
+        Box::pin(async move {
+            let name = options.get(options::SLOT.key).cloned().unwrap_or_default();
+            let connection = options::server(&options, &context)?.connect().await?;
+            Ok(slot::Slot::find(&connection, &name).await?.and_then(|slot| slot.retained_bytes))
+        })
     }
 }

@@ -39,12 +39,12 @@ impl AcceptedOption {
 
 /// Returns the options of a connector and of the formats that a table names.
 pub(super) fn declared(connector: &dyn Connector, options: &Values) -> Vec<AcceptedOption> {
-    let mut all: Vec<_> = under("", connector.options()).collect();
-    for slot in connector.formats() {
+    let mut all: Vec<_> = under("", connector.declaration().options()).collect();
+    for slot in connector.declaration().formats() {
         let name = options.get(slot.option);
         let named = message_formats().filter(|format| {
             name.is_some_and(|it| it == format.name())
-                || connector.implied_formats().contains(&format.name())
+                || connector.option_roles().implied_formats().contains(&format.name())
         });
         all.extend(named.flat_map(|format| of_format(slot, format)));
     }
@@ -75,7 +75,7 @@ pub(super) fn affecting_rows<'a>(
             || is_generic(key)
             || key.starts_with("sink.")
             || key.ends_with(".ignore-parse-errors");
-        !is_default && !is_for_others && connector.affects_rows(key, options)
+        !is_default && !is_for_others && connector.declaration().affects_rows(key, options)
     })
 }
 
@@ -101,12 +101,12 @@ pub(super) fn check_keys(connector: &dyn Connector, table: &TableOptions) -> Opt
             || accepted.iter().any(|it| it.matches(key))
     };
     let Some(key) = options.keys().find(|key| !is_known(key)) else { return Ok(()) };
-    if let Some(refusal) = connector.refusal(key, options) {
+    if let Some(refusal) = connector.declaration().refusal(key, options) {
         return Err(refusal);
     }
     if lacks_format(connector, options, key) {
         // The key may be right, and the format missing or misspelled.
-        connector.describe(table)?;
+        connector.declaration().describe(table)?;
     }
     Err(of_other_format(connector, options, key)
         .unwrap_or_else(|| unknown_key(connector, options, key)))
@@ -114,7 +114,7 @@ pub(super) fn check_keys(connector: &dyn Connector, table: &TableOptions) -> Opt
 
 /// Returns whether a table names an unknown format, or `key` is for a format and it names none.
 fn lacks_format(connector: &dyn Connector, options: &Values, key: &str) -> bool {
-    connector.formats().iter().any(|slot| match options.get(slot.option) {
+    connector.declaration().formats().iter().any(|slot| match options.get(slot.option) {
         Some(name) => {
             key.starts_with(&format!("{}{name}.", slot.prefix))
                 && message_formats().all(|format| format.name() != name)
@@ -130,7 +130,7 @@ fn format_with(slot: &FormatSlot, key: &str) -> Option<&'static dyn MessageForma
 
 /// Reports an option of a format that the table does not name.
 fn of_other_format(connector: &dyn Connector, options: &Values, key: &str) -> Option<OptionError> {
-    connector.formats().iter().find_map(|slot| {
+    connector.declaration().formats().iter().find_map(|slot| {
         let (option, format) = (slot.option, format_with(slot, key)?.name());
         let problem = match options.get(option) {
             Some(name) => format!("cannot be used with '{option}' = '{name}'"),

@@ -76,7 +76,7 @@ pub(super) fn find(connector: &str) -> OptionResult<&'static dyn Connector> {
 pub fn capabilities(connector: &str, table: &TableOptions) -> OptionResult<Capabilities> {
     let connector = find(connector)?;
     keys::check_keys(connector, table)?;
-    let capabilities = connector.describe(table)?;
+    let capabilities = connector.declaration().describe(table)?;
     keys::check_direction(connector, &table.options, capabilities)?;
     check_generic(&table.options)?;
     Ok(with_ticks(capabilities, &table.options))
@@ -114,7 +114,9 @@ pub fn data_identity(connector: &str, options: &BTreeMap<String, String>) -> Opt
         let mut matching = declared.iter().filter(|option| option.matches(key)).peekable();
         matching.peek().is_some() && matching.all(|option| !option.spec.is_secret)
     };
-    let chosen = options.iter().filter(|(key, _)| connector.identifies_data(key) && is_public(key));
+    let chosen = options
+        .iter()
+        .filter(|(key, _)| connector.declaration().identifies_data(key) && is_public(key));
     let pairs: Vec<_> = chosen.map(|(key, value)| format!("'{key}' = '{value}'")).collect();
     (!pairs.is_empty()).then(|| pairs.join(", "))
 }
@@ -166,25 +168,25 @@ pub fn validate(connector: &str, table: &TableOptions) -> Result<ConnectorInfo, 
 /// [`SourceSpec::filters`].
 #[must_use]
 pub fn enforces(connector: &str, table: &TableOptions, filter: &Expr) -> bool {
-    named(connector).is_some_and(|connector| connector.enforces(table, filter))
+    named(connector).is_some_and(|connector| connector.reading().enforces(table, filter))
 }
 
 /// Returns whether a connector accepts a [request](crate::graph::ScanRequest) for positions.
 #[must_use]
 pub fn supplies_positions(connector: &str) -> bool {
-    named(connector).is_some_and(Connector::supplies_positions)
+    named(connector).is_some_and(|connector| connector.reading().supplies_positions())
 }
 
 /// Returns whether a table's sink needs the watermark of its input.
 #[must_use]
 pub fn awaits_watermark(connector: &str, options: &BTreeMap<String, String>) -> bool {
-    named(connector).is_some_and(|connector| connector.awaits_watermark(options))
+    named(connector).is_some_and(|connector| connector.writing().awaits_watermark(options))
 }
 
 /// Returns whether a table cannot be replayed, so that a job that reads it cannot be restored.
 #[must_use]
 pub fn is_read_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
-    named(connector).is_some_and(|connector| connector.is_read_once(options))
+    named(connector).is_some_and(|connector| connector.reading().is_read_once(options))
 }
 
 /// Returns whether rows written to one table may be read from the other, judging by their options.
@@ -194,7 +196,7 @@ pub fn overlap(
     one: &BTreeMap<String, String>,
     other: &BTreeMap<String, String>,
 ) -> bool {
-    named(connector).is_some_and(|connector| connector.overlap(one, other))
+    named(connector).is_some_and(|connector| connector.writing().overlap(one, other))
 }
 
 /// Creates the source of a table.
@@ -202,7 +204,7 @@ pub fn overlap(
 /// # Errors
 /// `Invalid` if the connector does not exist, has no source, or rejects the options.
 pub fn source(spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
-    Ok(find(&spec.connector)?.source(spec, context)?)
+    Ok(find(&spec.connector)?.reading().source(spec, context)?)
 }
 
 /// Creates the source that answers lookups by these columns of `spec.schema`.
@@ -214,7 +216,7 @@ pub fn lookup_source(
     keys: &[usize],
     context: &ConnectorContext,
 ) -> Result<Box<dyn LookupSource>> {
-    Ok(find(&spec.connector)?.lookup(spec, keys, context)?)
+    Ok(find(&spec.connector)?.lookups().lookup(spec, keys, context)?)
 }
 
 /// Creates the sink of a table.
@@ -225,5 +227,5 @@ pub fn sink(spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
     let SinkTarget::Connector { connector, .. } = &spec.target else {
         return Err(Error::Internal("the client's sink is not a connector".to_owned()));
     };
-    Ok(find(connector)?.sink(spec, context)?)
+    Ok(find(connector)?.writing().sink(spec, context)?)
 }

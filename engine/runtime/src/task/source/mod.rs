@@ -22,7 +22,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::{
-    Connector, Read, RowDetails, SourceRef, Split, SplitReader, SplitState, named,
+    Read, RowDetails, SourceRef, Split, SplitReader, SplitState, named,
 };
 use rainstorm_core::graph::WatermarkSpec;
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
@@ -149,7 +149,8 @@ impl SourceDriver {
             TaskSplits::Shared(pool, reader) => (Vec::new(), Some(pool), reader),
         };
         let is_pipe = source.bounded() && source.waits();
-        let has_files = named(&spec.connector).is_some_and(Connector::has_files);
+        let has_files =
+            named(&spec.connector).is_some_and(|connector| connector.files().has_files());
         Self {
             reads_files: has_files && spec.query.is_none() && !is_pipe,
             source,
