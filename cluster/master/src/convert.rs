@@ -22,7 +22,7 @@ use tonic::Status;
 pub(crate) fn deploy_request(
     attempt: wire::Attempt,
     writes_as: &JobId,
-    graph: &JobGraph,
+    is_view: bool,
     worker: &WorkerId,
     deployment: &Deployment,
     peers: &BTreeMap<WorkerId, String>,
@@ -38,9 +38,11 @@ pub(crate) fn deploy_request(
         address: address.clone(),
     };
     let splits = deployment.splits.iter().filter(|(task, _)| here(task));
+    let mut graph = encode_graph(&deployment.graph.0)?;
+    graph.settings.get_or_insert_default().is_view = is_view;
     Ok(wire::DeployRequest {
         attempt: Some(attempt),
-        graph: Some(encode_graph(graph)?),
+        graph: Some(graph),
         tasks: deployment.placement.iter().map(placement).collect(),
         workers: peers.iter().map(peer).collect(),
         splits: splits

@@ -53,6 +53,8 @@ pub(crate) struct Lowering<'a> {
     shared: BTreeMap<String, SharedSource>,
     /// Whether the job is a SELECT, which is never resumed.
     is_temporary: bool,
+    /// Whether the job maintains a materialized view.
+    is_view: bool,
     rejects: &'a Rejects,
     settings: &'a JobSettings,
     parallelism: usize,
@@ -106,6 +108,7 @@ impl<'a> Lowering<'a> {
             sources: BTreeMap::new(),
             shared: BTreeMap::new(),
             is_temporary: false,
+            is_view: false,
             settings,
             parallelism,
             results: Results::Changes,
@@ -123,6 +126,11 @@ impl<'a> Lowering<'a> {
     /// Sets which bounded queries are accepted.
     pub(crate) fn taking(self, share: Coverage) -> Self {
         Self { share, ..self }
+    }
+
+    /// Sets whether the job maintains a materialized view.
+    pub(crate) fn for_view(self, is_view: bool) -> Self {
+        Self { is_view, ..self }
     }
 
     /// Sets whether an aggregation without keys has a result before its first input row.
@@ -172,7 +180,7 @@ impl<'a> Lowering<'a> {
     /// Warns that state grows without a bound. `ttl` says what a TTL would expire, and at what cost.
     /// A view gets no such advice, because its rows must equal the result of its query.
     fn warn_of_growth(&mut self, state: &str, ttl: &str) {
-        self.warn(if self.settings.is_view {
+        self.warn(if self.is_view {
             format!("{state} indefinitely, so the state of the view grows with its input")
         } else {
             format!("{state} indefinitely; set 'table.exec.state.ttl' to expire {ttl}")

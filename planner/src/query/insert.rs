@@ -333,8 +333,9 @@ pub(super) fn job(
     for insert in inserts {
         rejects.extend(&insert.rejects);
     }
-    let lowering =
-        Lowering::new(plans.clone(), &rejects, &job_settings, parallelism).map_err(of_job)?;
+    let lowering = Lowering::new(plans.clone(), &rejects, &job_settings, parallelism)
+        .map_err(of_job)?
+        .for_view(settings.is_view());
     let mut lowering =
         lowering.taking(share).with_empty_aggregates(settings.emits_empty_aggregates());
     for insert in inserts {

@@ -341,7 +341,6 @@ impl Settings {
             key_groups: self.number(MAX_PARALLELISM) as u16,
             restarts: self.restart_strategy(),
             failed_checkpoints_max: self.value(FAILED_CHECKPOINTS).parse().ok(),
-            is_view: self.is_view,
         }
     }
 

@@ -19,7 +19,6 @@ pub(super) fn encode_settings(settings: &JobSettings) -> proto::Settings {
         key_groups,
         restarts: RestartStrategy { attempts, interval, pause, factor, pause_max, calm },
         failed_checkpoints_max,
-        is_view,
     } = settings;
     let millis = |duration: Duration| duration.as_millis() as u64;
     proto::Settings {
@@ -39,7 +38,8 @@ pub(super) fn encode_settings(settings: &JobSettings) -> proto::Settings {
             calm_us: to_micros(calm),
         }),
         failed_checkpoints_max,
-        is_view,
+        // The master sets it when it deploys a view.
+        is_view: false,
     }
 }
 
@@ -63,7 +63,6 @@ pub(super) fn decode_settings(settings: &proto::Settings) -> Result<JobSettings>
             .map_err(|_| Error::Invalid(format!("{} key groups", settings.key_groups)))?,
         restarts: restarts.unwrap_or_default(),
         failed_checkpoints_max: settings.failed_checkpoints_max,
-        is_view: settings.is_view,
     })
 }
 
@@ -99,7 +98,6 @@ mod tests {
                 calm: Duration::MAX,
             },
             failed_checkpoints_max: Some(13),
-            is_view: true,
         };
         assert_eq!(decode_settings(&encode_settings(&settings)).unwrap(), settings);
     }

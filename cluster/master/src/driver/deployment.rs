@@ -38,7 +38,7 @@ impl Driver {
         let request = deploy_request(
             self.job.wire_attempt(deployment.generation, deployment.attempt),
             &self.writes_as(),
-            &deployment.graph.0,
+            self.run.config.is_view,
             &worker,
             deployment,
             &peers,

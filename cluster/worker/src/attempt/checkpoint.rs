@@ -41,7 +41,6 @@ pub(crate) async fn report(
         counts,
         source_counts,
         alignment,
-        has_backlog,
     } = gathered;
     chain.add_spilled(spilled);
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
@@ -73,7 +72,7 @@ pub(crate) async fn report(
             .collect(),
         progress: Some(Progress { sources: source_counts, ..progress::to_wire(counts) }),
         alignment_ms: alignment.as_millis() as u64,
-        has_backlog,
+        has_backlog: attempt.metrics().values().any(|task| task.had_backlog_at(epoch)),
     })
 }
 

@@ -63,12 +63,14 @@ pub(crate) fn build(
     config: &WorkerConfig,
 ) -> Result<Deployment> {
     let graph = request.graph.as_ref().ok_or_else(|| invalid("no graph"))?;
+    let is_view = graph.settings.as_ref().is_some_and(|settings| settings.is_view);
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
     if !request.uses_links && !placement.is_alone() {
         return Err(invalid("the leader still knows a node of release 0.2; restart the leader"));
     }
-    let sources = local_sources(&graph, &placement, request.known_splits)?;
+    let sources =
+        Arc::new(local_sources(&graph, &placement, request.known_splits)?.for_view(is_view));
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let state = download(&graph, &placement, request.state, config, Arc::clone(&memory));
     let splits = splits_by_task(&request.splits);
@@ -149,9 +151,9 @@ fn local_sources(
     graph: &JobGraph,
     placement: &Placement,
     known: Vec<proto::KnownSplits>,
-) -> Result<Arc<LocalSources>> {
+) -> Result<LocalSources> {
     let known = known.into_iter().map(|it| (StageId(it.stage), it.ids.into_iter().collect()));
-    LocalSources::new(graph, &placement.tasks_here().collect(), known.collect()).map(Arc::new)
+    LocalSources::new(graph, &placement.tasks_here().collect(), known.collect())
 }
 
 fn invalid(reason: &str) -> Error {

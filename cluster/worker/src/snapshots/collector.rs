@@ -34,8 +34,6 @@ pub(crate) struct CombinedSnapshot {
     pub(crate) source_counts: Vec<SourceCounts>,
     /// The longest time that a task waited for all its barriers.
     pub(crate) alignment: Duration,
-    /// Whether any source has yet to read files or lines that existed when it started.
-    pub(crate) has_backlog: bool,
 }
 
 impl CombinedSnapshot {
@@ -190,7 +188,6 @@ impl Pending {
         gathered.holds.extend(snapshot.holds);
         gathered.held_bytes += snapshot.held_bytes;
         gathered.alignment = gathered.alignment.max(snapshot.alignment);
-        gathered.has_backlog |= snapshot.has_backlog;
         let tables = snapshot.operators.into_iter();
         gathered.tables.extend(
             tables.flat_map(|(operator, tables)| {

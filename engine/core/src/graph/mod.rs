@@ -106,10 +106,6 @@ pub struct JobSettings {
     pub restarts: RestartStrategy,
     /// How many consecutive checkpoints may fail before the job fails; `None` for no limit.
     pub failed_checkpoints_max: Option<u32>,
-    /// Whether the job maintains a materialized view. Its operators then finish their deferred work
-    /// before each barrier, so that no checkpoint publishes a part of a result.
-    #[doc(hidden)]
-    pub is_view: bool,
 }
 
 impl JobSettings {
@@ -131,7 +127,6 @@ impl Default for JobSettings {
             key_groups: 256,
             restarts: RestartStrategy::default(),
             failed_checkpoints_max: None,
-            is_view: false,
         }
     }
 }

@@ -112,7 +112,4 @@ pub struct TaskSnapshot {
     pub counts: Counts,
     /// The time between the first and the last barrier on the subtask's inputs.
     pub alignment: Duration,
-    /// For a source: whether it has yet to read files or lines that existed when it started.
-    #[doc(hidden)]
-    pub has_backlog: bool,
 }

@@ -8,20 +8,20 @@ use rainstorm_core::graph::{ChangelogMode, Emit, JobGraph, OperatorSpec, SourceS
 use crate::operator::failures::{OnFailure, can_fail};
 
 /// Returns the policy for input that is never retracted.
-pub(crate) fn policy_of_insertions(graph: &JobGraph) -> OnFailure {
-    if graph.settings.is_view { OnFailure::NameRow } else { OnFailure::Fail }
+pub(crate) fn policy_of_insertions(is_view: bool) -> OnFailure {
+    if is_view { OnFailure::NameRow } else { OnFailure::Fail }
 }
 
 /// Returns the policy of each operator of a stage. A row waits if its retraction can arrive with the
 /// same values, and if leaving both out changes no result.
-pub(crate) fn policies(graph: &JobGraph, stage: &Stage) -> Vec<OnFailure> {
+pub(crate) fn policies(graph: &JobGraph, stage: &Stage, is_view: bool) -> Vec<OnFailure> {
     let deleting = graph.receivers_of_deletions();
     let mut is_updating = stage.source.as_ref().is_some_and(SourceSpec::emits_changes)
         || graph.inputs(stage.id).any(|edge| edge.changelog == ChangelogMode::Retract);
     let mut policies = Vec::with_capacity(stage.chain.len());
     for (index, node) in stage.chain.iter().enumerate() {
         policies.push(if !is_updating {
-            policy_of_insertions(graph)
+            policy_of_insertions(is_view)
         } else if deleting.contains(&node.id) || reaches(graph, stage, index, reads_history) {
             OnFailure::NameRow
         } else {

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
+use rainstorm_core::Epoch;
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::graph::Stage;
 use rainstorm_core::sync::lock;
@@ -44,6 +45,8 @@ pub struct TaskMetrics {
     lag: AtomicU64,
     /// The retained bytes plus one, or 0 if they are unknown.
     retained_bytes: AtomicU64,
+    /// The last checkpoint at which its source had a backlog, or 0.
+    last_with_backlog: AtomicU64,
     obstacle: Mutex<Option<String>>,
 }
 
@@ -94,6 +97,18 @@ impl TaskMetrics {
 
     pub(super) fn set_retained_bytes(&self, bytes: Option<u64>) {
         self.retained_bytes.store(bytes.map_or(0, |bytes| bytes.saturating_add(1)), Relaxed);
+    }
+
+    /// Returns whether, at this checkpoint or a later one, the task's source had yet to read files or
+    /// lines that existed when it started.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn had_backlog_at(&self, epoch: Epoch) -> bool {
+        epoch.0 <= self.last_with_backlog.load(Relaxed)
+    }
+
+    pub(super) fn note_backlog(&self, epoch: Epoch) {
+        self.last_with_backlog.store(epoch.0, Relaxed);
     }
 
     /// Returns why the task's source is not being read now, if it is not.

@@ -59,8 +59,10 @@ impl Running {
         self.step(Step::Barrier, now).await?;
         let flushed = self.clock.instant();
         // Asked before the snapshot, since other subtasks may finish shared splits at any time.
-        let has_backlog = matches!(&self.input, TaskInput::Source(source) if source.has_backlog());
-        let mut snapshot = TaskSnapshot { has_backlog, ..self.snapshot(epoch)? };
+        if matches!(&self.input, TaskInput::Source(source) if source.has_backlog()) {
+            self.metrics.note_backlog(epoch);
+        }
+        let mut snapshot = self.snapshot(epoch)?;
         let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
         tracing::debug!(epoch = epoch.0, elapsed_ms, "took a snapshot");
         if let TaskInput::Gate(gate) = &self.input {

@@ -199,7 +199,7 @@ impl Running {
         drop(spool);
         let deleting = graph.receivers_of_deletions();
         chain.expect_deletions(|id| deleting.contains(&id));
-        let policies = policy::policies(&graph, stage);
+        let policies = policy::policies(&graph, stage, sources.is_view());
         chain.set_policies(policies.iter().copied());
         if graph.has_side_output(stage.id, SideOutput::Late) {
             chain.keep_late_rows();
@@ -222,8 +222,8 @@ impl Running {
             memory: task.memory,
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
-            finishes_deferred: graph.settings.is_view || policy::defers_retractions(&graph, stage),
-            patience: Patience::new(&graph),
+            finishes_deferred: sources.is_view() || policy::defers_retractions(&graph, stage),
+            patience: Patience::new(&graph, sources.is_view()),
             ticks: follows_ticks.then(|| sources.triggers()),
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),

@@ -27,12 +27,12 @@ pub(super) struct Patience {
 }
 
 impl Patience {
-    pub(super) fn new(graph: &JobGraph) -> Self {
+    pub(super) fn new(graph: &JobGraph, is_view: bool) -> Self {
         let mut sinks = graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
         let is_query = sinks.any(|sink| matches!(sink.target, SinkTarget::Client));
         let first_barrier = graph.settings.checkpoint_interval.filter(|_| !is_query);
         let limit = PATIENCE.saturating_add(first_barrier.unwrap_or_default().saturating_mul(2));
-        let limit = (!graph.settings.is_view).then_some(limit);
+        let limit = (!is_view).then_some(limit);
         Self { limit, next_check: None, has_waited: false }
     }
 }

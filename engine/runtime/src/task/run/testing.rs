@@ -188,7 +188,7 @@ pub(super) fn view(
         upsert_key: None,
     };
     stages.push(Stage { parallelism: 1, chain, sink: Some(sink), ..stage(last, None) });
-    JobGraph { stages, edges, settings: JobSettings { is_view: true, ..JobSettings::default() } }
+    JobGraph { stages, edges, settings: JobSettings::default() }
 }
 
 #[derive(Clone, Default)]
@@ -217,13 +217,17 @@ impl Job {
     /// Starts a job, after the first checkpoint of another if `restored` has its snapshots. The
     /// second subtask of each table has its split.
     pub(super) fn start(graph: &JobGraph, restored: &[TaskSnapshot]) -> Self {
+        Self::start_as(graph, restored, true)
+    }
+
+    pub(super) fn start_as(graph: &JobGraph, restored: &[TaskSnapshot], is_view: bool) -> Self {
         let (graph, tasks) =
             (Arc::new(graph.clone()), wire_groups(graph, |_| true, |_| (), |_, _| {}));
         let known = graph.stages.iter().map(|stage| (stage.id, ["0".to_owned()].into())).collect();
         let sources = LocalSources::new(&graph, &tasks.keys().copied().collect(), known).unwrap();
         let mut job = Self {
             clock: Arc::new(SimulatedClock::new(1_000_000)),
-            sources: Arc::new(sources),
+            sources: Arc::new(sources.for_view(is_view)),
             commands: Vec::new(),
             events: Vec::new(),
             lines: Lines::default(),

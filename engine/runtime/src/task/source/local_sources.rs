@@ -36,6 +36,7 @@ pub struct LocalSources {
     /// The ids of the sources that read only at ticks.
     ticked: BTreeSet<OperatorId>,
     triggered: watch::Sender<Triggered>,
+    is_view: bool,
     /// At most one for each subtask.
     readers: Mutex<Vec<SharedReader>>,
 }
@@ -73,8 +74,21 @@ impl LocalSources {
             committed: watch::Sender::new(Epoch::default()),
             ticked: BTreeSet::new(),
             triggered: watch::Sender::default(),
+            is_view: false,
             readers: Mutex::default(),
         }
+    }
+
+    /// Sets whether the job maintains a materialized view. Its operators then finish their deferred
+    /// work before each barrier, so that no checkpoint publishes a part of a result.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_view(self, is_view: bool) -> Self {
+        Self { is_view, ..self }
+    }
+
+    pub(crate) fn is_view(&self) -> bool {
+        self.is_view
     }
 
     /// Returns the job's watermark alignment.

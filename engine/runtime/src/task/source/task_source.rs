@@ -37,7 +37,7 @@ impl TaskSource {
         let counts = task.metrics.batch_tables.clone();
         let source = counting_source_of(spec, &task.connectors, &task.memory, counts)?;
         let mut prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
-        prepare.set_policies(std::iter::repeat(policy_of_insertions(&task.graph)));
+        prepare.set_policies(std::iter::repeat(policy_of_insertions(sources.is_view())));
         let mut preparer = Preparer::new(spec, prepare)?;
         if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {
             preparer.keep_dead_letters();

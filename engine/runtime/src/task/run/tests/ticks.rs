@@ -167,13 +167,12 @@ async fn only_a_row_that_fails_at_the_barrier_fails_the_job() {
 #[tokio::test]
 async fn an_error_fails_a_query_without_barriers_after_five_seconds() {
     let mut graph = quotients_of("");
-    graph.settings.is_view = false;
     let rows = r#"{"ts": null, "n": 0}"#;
     let source = graph.stages[0].source.as_mut().unwrap();
     source.connector = "values".to_owned();
     source.options =
         [("rows", rows), ("bounded", "false")].map(|(k, v)| (k.into(), v.into())).into();
-    let mut job = Job::start(&graph, &[]);
+    let mut job = Job::start_as(&graph, &[], false);
     for step in 1..=10 {
         settle().await;
         assert_eq!(job.failure(), None, "before check {step}");
