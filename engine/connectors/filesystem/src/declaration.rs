@@ -15,19 +15,18 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::format::message::MessageFormat;
 use rainstorm_core::format::message_format;
-use rainstorm_core::graph::{ScanRequest, SinkSpec, SourceSpec, TargetRead};
+use rainstorm_core::graph::{ScanRequest, SinkSpec, SinkTarget, SourceSpec, TargetRead};
 use rainstorm_core::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
 use rainstorm_core::storage::{CLOUD_OPTIONS, s3};
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
-use super::managed::{ticked_source, view_sink};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
 use super::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 use super::{FilesystemSink, FilesystemSource};
-use crate::managed::{pin_files, rows_source};
+use crate::relations;
 use crate::upserts::{Upserts, lines_of};
 
 type Values = BTreeMap<String, String>;
@@ -96,14 +95,14 @@ impl Connector for Filesystem {
     }
 
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
-        if let Some(source) = ticked_source(spec, context) {
-            return Ok(source);
-        }
-        if let Some(rows) = rows_source(spec, context)? {
-            return Ok(rows);
-        }
         let spec = &mut spec.clone();
-        let pinned = pin_files(spec, context)?;
+        let mut pinned = None;
+        if let Some(relations) = relations::if_marked(&spec.options)? {
+            if let Some(source) = relations.source(spec, context)? {
+                return Ok(source);
+            }
+            pinned = relations.pin_files(spec, context)?;
+        }
         let lines = lines_of(spec);
         let files = FilesystemSource::from_spec(lines.as_ref().unwrap_or(&*spec), context)?;
         let files = Arc::new(files.pinned_to(pinned));
@@ -142,7 +141,10 @@ impl Connector for Filesystem {
     }
 
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
-        if let Some(sink) = view_sink(spec, context) {
+        if let SinkTarget::Connector { options, .. } = &spec.target
+            && let Some(relations) = relations::if_marked(options)?
+            && let Some(sink) = relations.sink(spec, context)
+        {
             return Ok(sink);
         }
         Ok(Arc::new(FilesystemSink::new(spec, context)?))

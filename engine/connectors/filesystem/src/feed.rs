@@ -10,7 +10,6 @@ use rainstorm_core::connector::{
 };
 
 use super::commit::log::{CommitLog, Since};
-use super::managed::ticked;
 use super::options::Options;
 use super::source::position::Position;
 use super::source::rank::place_of;
@@ -100,18 +99,6 @@ pub fn has_read(splits: &[SplitState], end: u64) -> bool {
     let splits = &unpacked(splits);
     let undiscovered = next_commits(splits).map(Option::unwrap_or_default);
     undiscovered.chain(unread_commits(splits)).all(|next| next >= end)
-}
-
-/// Returns the split with which a follower that has read all its files continues on the timeline.
-/// The files have the changes up to `changed`.
-#[doc(hidden)]
-#[must_use]
-pub fn split_on_timeline(table: &str, splits: &[SplitState], changed: Timestamp) -> SplitState {
-    let split = Split { id: table.to_owned(), position: ticked::position(Some(changed)) };
-    // The watermark of a finished file is not that of its rows.
-    let watermarks = splits.iter().filter(|state| !state.finished).map(|state| state.watermark);
-    let start = SplitState::unread(split);
-    SplitState { watermark: watermarks.max().unwrap_or(start.watermark), ..start }
 }
 
 /// Returns the commits of the files that have been discovered and not finished.

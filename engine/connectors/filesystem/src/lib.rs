@@ -27,6 +27,8 @@ mod options;
 mod overlap;
 mod partition;
 mod pattern;
+#[doc(hidden)]
+pub mod relations;
 mod retained_checkpoints;
 mod retention;
 mod selection;
@@ -35,6 +37,7 @@ mod sink;
 pub mod size;
 mod source;
 mod specs;
+mod stand_in;
 mod system_data;
 mod table_root;
 #[cfg(test)]

@@ -21,7 +21,7 @@ use super::commit::snapshot::missing_file;
 use super::partition::unescape;
 use super::pattern::Pattern;
 use super::sink::writer::join;
-use super::source::skipped;
+use super::stand_in;
 use super::system_data::{SystemData, is_system_data, is_system_directory};
 
 /// The URL scheme of local files.
@@ -47,7 +47,7 @@ pub(super) struct TableRoot {
 #[derive(Debug, Default)]
 pub(super) struct Listing {
     pub(super) files: Vec<ObjectMeta>,
-    /// Stand-ins for the objects that look like data but are not read; see [`skipped`].
+    /// Stand-ins for the objects that look like data but are not read; see [`stand_in`].
     pub(super) skipped: Vec<ObjectMeta>,
 }
 
@@ -183,8 +183,8 @@ impl TableRoot {
             return Ok(Ok(Listing { files: Vec::from_iter(object), skipped: Vec::new() }));
         }
         let (mut all, system) = self.list_user_files(&self.path).await?;
-        let unreadable = all.iter().filter(|file| skipped::is_unreadable_data(self, file));
-        let namesake = object.filter(|object| object.size > 0).map(skipped::namesake);
+        let unreadable = all.iter().filter(|file| stand_in::is_unreadable_data(self, file));
+        let namesake = object.filter(|object| object.size > 0).map(stand_in::namesake);
         let skipped = unreadable.cloned().chain(namesake).collect();
         let is_commit =
             |file: &ObjectMeta| CommitRange::of_name(self.relative(&file.location)).is_some();

@@ -30,7 +30,7 @@ pub(super) use self::settings::Settings;
 use super::commit::log::Entry;
 use super::commit::record::Reason;
 use super::commit::snapshot::{Edit, Snapshot};
-use super::compaction::keyed::{KeyedRequest, KeyedTable};
+use super::compaction::keyed::{FileSource, KeyedRequest, KeyedTable};
 use super::compaction::{self, Policy, Request};
 use super::options::Options;
 use super::retained_checkpoints::WriterCheckpoints;
@@ -46,6 +46,7 @@ pub(super) struct Maintainer {
     settings: Settings,
     columns: PartitionColumns,
     context: ConnectorContext,
+    file_source: FileSource,
     /// Set if its removal also discards the timeline's changes up to this timestamp.
     discarded_until: Option<u64>,
     /// What the last round has left for the next, unless it failed or was cancelled.
@@ -64,7 +65,11 @@ struct Rounds {
 type Modified = HashMap<String, TimestampMs>;
 
 impl Maintainer {
-    pub(super) fn new(spec: &SinkSpec, context: &ConnectorContext) -> Result<Self> {
+    pub(super) fn new(
+        spec: &SinkSpec,
+        context: &ConnectorContext,
+        file_source: FileSource,
+    ) -> Result<Self> {
         let SinkTarget::Connector { options: values, partition_by, .. } = &spec.target else {
             return Err(Error::Internal("the client's sink is not a connector".to_owned()));
         };
@@ -74,6 +79,7 @@ impl Maintainer {
             settings: Settings::parse(values)?,
             columns: PartitionColumns::new(&spec.table, &spec.schema, partition_by),
             context: context.clone(),
+            file_source,
             rounds: Mutex::default(),
             discarded_until: None,
         })
@@ -97,7 +103,7 @@ impl Maintainer {
             clock: &self.context.clock,
             span: self.settings.retention.as_ref().map(Retention::file_span),
         };
-        if let Some(keyed) = KeyedTable::of(&self.spec, &self.context) {
+        if let Some(keyed) = KeyedTable::of(&self.spec, &self.context, self.file_source) {
             let (file_bytes, grace) = (request.file_bytes, self.settings.grace_period);
             let is_now = policy == Policy::Now;
             keyed.compact(snapshot, KeyedRequest { file_bytes, grace, is_now }).await?;

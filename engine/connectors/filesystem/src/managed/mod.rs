@@ -8,9 +8,11 @@
 //! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
 //! - `ticked`, `updates`, `sink`: the managed inputs and the output of a view
+//! - `connector`: adds these sources and the sink to the connector `filesystem`
 
 mod change;
 mod client;
+mod connector;
 mod part;
 mod replaced;
 mod rows;
@@ -20,7 +22,7 @@ mod snapshot;
 mod stored;
 #[cfg(test)]
 mod tests;
-pub(crate) mod ticked;
+mod ticked;
 mod updates;
 mod writer;
 
@@ -31,9 +33,7 @@ pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;
 pub use self::rows::columns::{conform, trimmed};
 pub use self::rows::encoder::RowEncoder;
-pub(crate) use self::scan::source::{pin_files, rows_source};
-pub(crate) use self::sink::view_sink;
 pub use self::snapshot::{RowSource, Snapshot, StatementRows};
 pub use self::stored::{Difference, Files, StoredTable};
-pub(crate) use self::ticked::ticked_source;
+pub use self::ticked::split_on_timeline;
 pub use self::writer::PartWriter;

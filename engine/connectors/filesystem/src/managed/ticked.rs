@@ -14,7 +14,7 @@ use rainstorm_core::batch::{Batch, RowKind, record_batch};
 use rainstorm_core::connector::timeline::{Definition, Following, ManagedScan, Reads, Timestamp};
 use rainstorm_core::connector::{
     ConnectorContext, Fetch, ORDER_COLUMNS, RowDetails, SourceReader, SourceRef, Split,
-    SplitEnumerator, enumerated,
+    SplitEnumerator, SplitState, enumerated,
 };
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
@@ -37,8 +37,19 @@ struct Position {
     changed: Option<Timestamp>,
 }
 
-pub(crate) fn position(changed: Option<Timestamp>) -> String {
+fn position(changed: Option<Timestamp>) -> String {
     serde_json::json!(Position { version: FORMAT.version(), changed }).to_string()
+}
+
+/// Returns the split with which a follower that has read all its files continues on the timeline.
+/// The files have the changes up to `changed`.
+#[must_use]
+pub fn split_on_timeline(table: &str, splits: &[SplitState], changed: Timestamp) -> SplitState {
+    let split = Split { id: table.to_owned(), position: position(Some(changed)) };
+    // The watermark of a finished file is not that of its rows.
+    let watermarks = splits.iter().filter(|state| !state.finished).map(|state| state.watermark);
+    let start = SplitState::unread(split);
+    SplitState { watermark: watermarks.max().unwrap_or(start.watermark), ..start }
 }
 
 /// Returns the source of a scan that follows ticks, or `None` for any other scan.

@@ -40,6 +40,7 @@ use super::maintenance::Maintainer;
 use super::options::Options;
 use super::partition::commit::Trigger;
 use super::selection::table_above;
+use super::source::file_source;
 use super::table_root::TableRoot;
 
 /// Writes a table's files. They are staged until a commit moves them into the table.
@@ -118,7 +119,7 @@ impl FilesystemSink {
             context: context.clone(),
             known: Mutex::default(),
             warnings: Mutex::default(),
-            maintainer: Arc::new(Maintainer::new(spec, context)?),
+            maintainer: Arc::new(Maintainer::new(spec, context, file_source)?),
         })
     }
 

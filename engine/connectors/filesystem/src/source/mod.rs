@@ -35,8 +35,8 @@ use async_trait::async_trait;
 use object_store::path::Path;
 use rainstorm_core::connector::options::{OptionError, OptionResult, has_order_columns};
 use rainstorm_core::connector::{
-    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState,
-    TableLayout, Watch,
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, SourceRef, Split, SplitReader,
+    SplitState, TableLayout, Watch,
 };
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::storage::Input;
@@ -318,4 +318,14 @@ impl Divisible for FilesystemSource {
             Arc::new(monitor.until_removal(self.options.last_removal))
         }))
     }
+}
+
+/// Reads one file for a compaction; see [`FileSource`](crate::compaction::keyed::FileSource).
+pub(crate) fn file_source(
+    spec: &SourceSpec,
+    context: &ConnectorContext,
+    id: String,
+) -> Result<(SourceRef, Split)> {
+    let split = Split { id, position: Position::default().print() };
+    Ok((Arc::new(FilesystemSource::new(spec, context)?), split))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, stream};
-use rainstorm_core::connector::{Read, Source, Split, SplitReader};
+use rainstorm_core::connector::{Read, SplitReader};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_formats::{
@@ -17,12 +17,10 @@ use rainstorm_formats::{
 
 use super::merge::{Batches, failed};
 use super::table::KeyedTable;
-use crate::FilesystemSource;
 use crate::commit::splice::text::Content;
 use crate::commit::splice::{Opened, parquet};
 use crate::sink::sequence;
 use crate::sink::writer::join;
-use crate::source::position::Position;
 use crate::table_root::TableRoot;
 
 /// The files of a compaction.
@@ -93,8 +91,8 @@ impl<'a> Inputs<'a> {
             query: None,
         };
         let id = join(&self.root.path, name)?.into();
-        let split = Split { id, position: Position::default().print() };
-        let reader = FilesystemSource::new(&spec, &table.context)?.open(&split).await?;
+        let (source, split) = (table.file_source)(&spec, &table.context, id)?;
+        let reader = source.open(&split).await?;
         let next = move |mut reader: Box<dyn SplitReader>| async move {
             tokio::task::yield_now().await;
             match reader.read().await? {

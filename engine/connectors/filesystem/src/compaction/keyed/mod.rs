@@ -26,4 +26,4 @@ mod tests;
 
 pub(crate) use self::plan::has_only_deletions;
 pub(crate) use self::publish::KeyedRequest;
-pub(crate) use self::table::{KeyedTable, column_hashes, key_names};
+pub(crate) use self::table::{FileSource, KeyedTable, column_hashes, key_names};

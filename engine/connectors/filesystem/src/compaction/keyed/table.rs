@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::row::{RowConverter, SortField};
-use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::Result;
 use rainstorm_core::connector::options::has_order_columns;
-use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::connector::{ConnectorContext, SourceRef, Split};
+use rainstorm_core::graph::{SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::wording::type_sql;
 use rainstorm_formats::{Format, parse_value};
@@ -16,6 +17,11 @@ use rainstorm_functions::holds_floats;
 use crate::options::Options;
 use crate::partition::partitioner::partition_folder;
 use crate::partition::values;
+
+/// Creates a source with a spec, and the split in which it reads the whole file with this path. The
+/// readers of files are in the crate of the connector.
+pub(crate) type FileSource =
+    fn(&SourceSpec, &ConnectorContext, String) -> Result<(SourceRef, Split)>;
 
 /// An upsert table whose changes can be compacted by key.
 #[derive(Debug)]
@@ -35,13 +41,18 @@ pub(crate) struct KeyedTable {
     pub(super) column_hashes: BTreeSet<u32>,
     partition_by: Vec<FieldRef>,
     pub(super) context: ConnectorContext,
+    pub(super) file_source: FileSource,
 }
 
 impl KeyedTable {
     /// Returns `None` unless a sink writes an upsert table as CSV, JSON or Parquet. It also returns
     /// `None` for a key with floating-point numbers, because whether -0.0 is 0.0 depends on the
     /// reader.
-    pub(crate) fn of(spec: &SinkSpec, context: &ConnectorContext) -> Option<Self> {
+    pub(crate) fn of(
+        spec: &SinkSpec,
+        context: &ConnectorContext,
+        file_source: FileSource,
+    ) -> Option<Self> {
         let SinkTarget::Connector { options, partition_by, primary_key, .. } = &spec.target else {
             return None;
         };
@@ -78,6 +89,7 @@ impl KeyedTable {
             key_names: key_names(spec),
             partition_by: partition_by.iter().map(|it| Arc::clone(&fields[*it])).collect(),
             context: context.clone(),
+            file_source,
         })
     }
 

@@ -51,7 +51,7 @@ fn keyed(table: &Table) -> Option<KeyedTable> {
         changelog: ChangelogMode::AppendOnly,
         upsert_key: None,
     };
-    KeyedTable::of(&spec, &table.context())
+    KeyedTable::of(&spec, &table.context(), crate::source::file_source)
 }
 
 async fn snapshot(table: &Table) -> Snapshot {

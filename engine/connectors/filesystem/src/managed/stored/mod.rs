@@ -24,6 +24,7 @@ use super::snapshot::Snapshot;
 use crate::commit::log::{CommitLog, Since};
 use crate::maintenance::Maintainer;
 use crate::sink::writer::join;
+use crate::source::file_source;
 use crate::table_root::TableRoot;
 
 /// How many foreign commits [`StoredTable::files_before`] goes back.
@@ -123,7 +124,7 @@ impl StoredTable {
     /// `Storage`; the commit may have been made.
     #[doc(hidden)]
     pub async fn truncate(&self, until: Timestamp) -> Result<Outcome> {
-        let maintainer = Maintainer::new(&self.relation.sink_spec(), &self.context)?;
+        let maintainer = Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?;
         Box::pin(maintainer.truncate_until(until.0)).await
     }
 
@@ -132,7 +133,7 @@ impl StoredTable {
     /// # Errors
     /// `Storage`.
     pub async fn maintain(&self) -> Result<()> {
-        Maintainer::new(&self.relation.sink_spec(), &self.context)?.run().await
+        Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?.run().await
     }
 
     /// Deletes the files of changes that are older than a day, unless `kept` has their URLs.

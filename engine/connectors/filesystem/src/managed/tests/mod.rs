@@ -17,9 +17,7 @@ use object_store::memory::InMemory;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::maintenance::{Maintenance, RetainedCheckpoints};
 use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads, Timestamp};
-use rainstorm_core::connector::{
-    CommitId, Connector as _, ConnectorContext, Read, Sink as _, SourceRef, Split,
-};
+use rainstorm_core::connector::{CommitId, ConnectorContext, Read, Sink as _, SourceRef, Split};
 use rainstorm_core::graph::{SinkTarget, SourceSpec};
 use rainstorm_core::storage::Storage;
 use rainstorm_core::testing::{rows_as_text, schema};
@@ -29,7 +27,6 @@ use rainstorm_core::{Epoch, JobId, OperatorId};
 use super::rows::columns::weights;
 use super::{Change, Limits, Part, PartWriter, Snapshot, StoredTable};
 use crate::FilesystemSink;
-use crate::declaration::Filesystem;
 use crate::table_root::TableRoot;
 
 const URL: &str = "sdfs:///tables/t-0123456789ab-1-1";
@@ -175,7 +172,7 @@ impl Relation {
         let (mut spec, relation) = (spec.clone(), Arc::clone(&self.definition));
         let files = files.map(|snapshot| serde_json::to_string(snapshot).unwrap());
         ManagedScan { relation, reads, indexes: Vec::new(), files }.add_to(&mut spec.options);
-        Filesystem.source(&spec, &self.context).unwrap()
+        rainstorm_core::connector::source(&spec, &self.context).unwrap()
     }
 
     /// Returns the names of all files in its directory.

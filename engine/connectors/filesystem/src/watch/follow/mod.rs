@@ -38,8 +38,8 @@ use crate::commit::log::CommitLog;
 use crate::commit::names::is_rewritten;
 use crate::options::Options;
 use crate::source::position::{LogId, Position};
-use crate::source::skipped;
 use crate::source::tail::Tail;
+use crate::stand_in;
 use crate::table_root::{Listing, TableRoot};
 
 /// How much appended data is searched for a line break.
@@ -353,7 +353,7 @@ impl Watch for LogFollower {
         self.lock().commits = commits;
         let Listing { files: mut listed, skipped } = listed?;
         if let Some((url, reason)) =
-            skipped.iter().find_map(|file| skipped::explain(&self.root, &file.location))
+            skipped.iter().find_map(|file| stand_in::explain(&self.root, &file.location))
         {
             return Err(Error::Invalid(format!("cannot follow {url}, because {reason}")));
         }
