@@ -21,7 +21,7 @@ use bytes::Bytes;
 use rainstorm_base::format::Format;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, trimmed};
+use rainstorm_relation::{Part, trimmed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_builtin::http::StoredLog;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Change, Difference, Files, Part, StoredTable};
+use rainstorm_relation::{Change, Difference, Files, Part, StoredTable};
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 

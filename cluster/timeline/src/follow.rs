@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::{Change, Snapshot};
+use rainstorm_relation::{Change, Snapshot};
 use tokio::sync::watch;
 
 use crate::files::dropped;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rainstorm_filesystem::managed::Part;
+use rainstorm_relation::Part;
 
 use crate::state::record::{Entries, Entry};
 

@@ -9,7 +9,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Change, Part, Snapshot, net};
+use rainstorm_relation::{Change, Part, Snapshot, net};
 
 use crate::caching::with_uncommitted;
 use crate::files::dropped;

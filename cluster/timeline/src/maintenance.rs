@@ -10,7 +10,7 @@ use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::{Change, Part, PartWriter, StoredTable};
+use rainstorm_relation::{Change, Part, PartWriter, StoredTable};
 use tokio::task::JoinSet;
 
 use crate::files::Alone;
@@ -388,7 +388,7 @@ fn history_length(state: &State, relation: &Relation) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_filesystem::managed::{ChangeFile, Files};
+    use rainstorm_relation::{ChangeFile, Files};
 
     use super::*;
     use crate::simulation::model::definition;

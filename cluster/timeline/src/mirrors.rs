@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::{Part, Snapshot};
+use rainstorm_relation::{Part, Snapshot};
 
 use crate::state::record::{Entries, Entry};
 use crate::state::relation::Handle;

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use rainstorm_builtin::http::log_definition;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, Reply, Request, Snapshot, TimelineClient};
+use rainstorm_relation::{Part, Reply, Request, Snapshot, TimelineClient};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use crate::files::{busy, dropped};

@@ -14,7 +14,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Epoch, Generation, JobId, Result};
-use rainstorm_filesystem::managed::StoredTable;
+use rainstorm_relation::StoredTable;
 use rainstorm_sdfs::is_using_reserve;
 
 use crate::files::Alone;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
-use rainstorm_filesystem::managed::Snapshot;
+use rainstorm_relation::Snapshot;
 
 use crate::follow::Follower;
 use crate::state::State;

@@ -13,7 +13,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::Part;
+use rainstorm_relation::Part;
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;

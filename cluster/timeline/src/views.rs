@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::select_all;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::Part;
+use rainstorm_relation::Part;
 use tokio::sync::{mpsc, watch};
 
 use crate::files::{Alone, dropped};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Files, Part, Snapshot};
+use rainstorm_relation::{Files, Part, Snapshot};
 
 use crate::files::{Alone, dropped};
 use crate::state::record::Entry;

@@ -12,10 +12,10 @@ use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::Instant;
 use rainstorm_core::connector::Committable;
 use rainstorm_core::{Epoch, Error, Result};
-use rainstorm_filesystem::managed::Part;
 use rainstorm_jobs::{
     CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message,
 };
+use rainstorm_relation::Part;
 use rainstorm_timeline::{Opener, Timeline, Timestamp, ViewCommit, ViewJob};
 use tokio::runtime::Handle;
 

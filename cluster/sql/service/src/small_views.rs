@@ -9,9 +9,9 @@ use std::time::Duration;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan};
 use rainstorm_core::graph::{JobGraph, SourceSpec};
-use rainstorm_filesystem::managed::Part;
 use rainstorm_jobs::{Manifest, StatePlace};
 use rainstorm_master::registry::job::Job;
+use rainstorm_relation::Part;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
 /// A small view starts with at most this many stored bytes of input, or of state.

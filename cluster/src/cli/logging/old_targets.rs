@@ -24,14 +24,19 @@ const MOVES: &[(&str, &[&str])] = &[
     ("rainstorm_worker::attempt", &["worker::attempt", "worker::reporter"]),
 ];
 
-/// Crates and modules of 0.2.0, each with a current target that has its code under the same paths.
+/// Crates and modules of 0.2.0 and 0.3.0, each with a current target that has its code under the same paths.
 const RENAMES: &[(&str, &str)] = &[
     ("rainstorm_engine", "rainstorm_core"),
     ("rainstorm_engine", "rainstorm_runtime"),
     ("rainstorm_engine::connector", "rainstorm_builtin"),
     ("rainstorm_engine::connector::filesystem", "rainstorm_filesystem"),
+    ("rainstorm_engine::connector::filesystem", "rainstorm_table"),
+    ("rainstorm_engine::connector::filesystem::sink", "rainstorm_table::write"),
     ("rainstorm_engine::format", "rainstorm_formats"),
     ("rainstorm_engine::function", "rainstorm_functions"),
+    ("rainstorm_filesystem", "rainstorm_table"),
+    ("rainstorm_filesystem::managed", "rainstorm_relation"),
+    ("rainstorm_filesystem::sink", "rainstorm_table::write"),
     ("rainstorm_master::driver::upkeep", "rainstorm_master::driver::table_maintenance"),
     ("rainstorm_sql", "rainstorm_sql_service"),
     ("rainstorm_sql::http", "rainstorm_http"),
@@ -176,6 +181,7 @@ mod tests {
         let specific = added("rainstorm_sql::http=off,rainstorm_sql=info");
         assert!(specific.ends_with("rainstorm_http=off"), "{specific}");
         assert_eq!(added("rainstorm_sql_service::users=info"), "");
+        assert_eq!(added("rainstorm_filesystem::commit=info"), "rainstorm_table::commit=info");
         let views = added("rainstorm_sql::script::views::keeper=info");
         assert!(views.ends_with("rainstorm_sql_service::script::views::reconciler=info"));
     }

@@ -16,8 +16,8 @@ use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, PartWriter, RowSource as _, Snapshot};
 use rainstorm_formats::adapt;
+use rainstorm_relation::{Part, PartWriter, RowSource as _, Snapshot};
 
 use super::{TINY_ROWS, are_tiny, run};
 use crate::keyed::KeySet;

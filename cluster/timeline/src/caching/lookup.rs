@@ -7,7 +7,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Result;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::Snapshot;
+use rainstorm_relation::Snapshot;
 
 use super::covers;
 use crate::keyed::{PinnedRows, Status};

@@ -24,7 +24,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Definition;
-use rainstorm_filesystem::managed::{Part, Snapshot};
+use rainstorm_relation::{Part, Snapshot};
 
 pub use self::lookup::Probe;
 pub use self::overlay::with_uncommitted;

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use futures::TryStreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_filesystem::managed::{Change, Part, Snapshot};
+use rainstorm_relation::{Change, Part, Snapshot};
 
 use super::keys::{last_of_each_key, weights_of};
 use crate::keyed::KeySet;

@@ -14,7 +14,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{RowSource, Snapshot};
+use rainstorm_relation::{RowSource, Snapshot};
 use tokio::sync::OnceCell;
 
 use super::overlay::Overlay;

@@ -20,7 +20,7 @@ use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
 use rainstorm_core::memory::Reservation;
 use rainstorm_core::storage::Storage;
-use rainstorm_filesystem::managed::{Part, Snapshot, net};
+use rainstorm_relation::{Part, Snapshot, net};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

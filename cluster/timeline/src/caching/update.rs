@@ -8,7 +8,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Change, Part, Snapshot, net};
+use rainstorm_relation::{Change, Part, Snapshot, net};
 
 use super::{TINY_ROWS, are_tiny, run, stored_bytes};
 use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_core::connector::timeline::Timestamp;
-use rainstorm_filesystem::managed::{Files, Snapshot};
+use rainstorm_relation::{Files, Snapshot};
 use rand::RngExt as _;
 
 use super::model::{Kind, Rows};

@@ -1,7 +1,7 @@
 //! The jobs of views, with their faults.
 
 use rainstorm_core::connector::timeline::Timestamp;
-use rainstorm_filesystem::managed::{Reply, Request};
+use rainstorm_relation::{Reply, Request};
 use rand::RngExt as _;
 
 use super::model::{Kind, Rows};

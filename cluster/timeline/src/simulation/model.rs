@@ -7,7 +7,7 @@ use arrow::array::{AsArray as _, Int8Array, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
-use rainstorm_filesystem::managed::Part;
+use rainstorm_relation::Part;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
-use rainstorm_filesystem::managed::{Change, Part};
+use rainstorm_relation::{Change, Part};
 
 use self::record::{Entry, Record, Stored, Summary};
 use self::relation::{Relation, Run};

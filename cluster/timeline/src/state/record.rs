@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_core::hash::hash_bytes;
-use rainstorm_filesystem::managed::{Change, Files, Part};
+use rainstorm_relation::{Change, Files, Part};
 use serde::{Deserialize, Serialize};
 
 /// The version of the format that release 0.3 reads and writes.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rainstorm_core::connector::timeline::Timestamp;
-use rainstorm_filesystem::managed::{Change, Files, Part, Snapshot};
+use rainstorm_relation::{Change, Files, Part, Snapshot};
 use tokio::sync::{Mutex, RwLock, watch};
 
 use super::record::{Entry, Stored};

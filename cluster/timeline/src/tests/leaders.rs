@@ -12,7 +12,7 @@ use rainstorm_core::connector::{self, ConnectorContext};
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::SystemClock;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Reply, Request, Snapshot};
+use rainstorm_relation::{Reply, Request, Snapshot};
 use tokio::task::coop::unconstrained;
 
 use super::store::{Fault, FaultyStore};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use object_store::ObjectStoreExt as _;
-use rainstorm_filesystem::managed::{ChangeFile, Part};
+use rainstorm_relation::{ChangeFile, Part};
 use serde_json::Value;
 
 use super::leaders::Leader;

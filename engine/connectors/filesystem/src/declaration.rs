@@ -18,13 +18,13 @@ use rainstorm_core::format::message_format;
 use rainstorm_core::graph::{ScanRequest, SinkSpec, SinkTarget, SourceSpec, TargetRead};
 use rainstorm_core::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
 use rainstorm_core::storage::{CLOUD_OPTIONS, s3};
+use rainstorm_table::file_format::FileFormat;
+use rainstorm_table::maintenance::Settings;
+use rainstorm_table::partition::commit::{PREFIXES, PartitionCommit};
+use rainstorm_table::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 
-use super::file_format::FileFormat;
-use super::maintenance::Settings;
-use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
-use super::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 use super::{FilesystemSink, FilesystemSource};
 use crate::relations;
 use crate::upserts::{Upserts, lines_of};
@@ -190,7 +190,7 @@ impl Connector for Filesystem {
     }
 
     fn target_read(&self, source: &Values, target: &Values, is_batch: bool) -> TargetRead {
-        super::commit::overwrite::target_read(source, target, is_batch)
+        rainstorm_table::commit::overwrite::target_read(source, target, is_batch)
     }
 
     fn has_files(&self) -> bool {

@@ -10,12 +10,11 @@ use rainstorm_core::connector::ConnectorContext;
 pub use rainstorm_core::connector::files::ExportSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, Encoder, Format};
+use rainstorm_table::commit::packs::FOLDER;
+use rainstorm_table::file_format::FileFormat;
+use rainstorm_table::options::Options;
+use rainstorm_table::table_root::{FILE, TableRoot, parts};
 use tokio::io::AsyncWriteExt as _;
-
-use super::commit::packs::FOLDER;
-use super::file_format::FileFormat;
-use super::options::Options;
-use super::table_root::{FILE, TableRoot, parts};
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;

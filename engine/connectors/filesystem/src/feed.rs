@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use arrow::array::RecordBatch;
 use rainstorm_core::Result;
-use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::connector::{
     ConnectorContext, Read, Source as _, Split, SplitReader, SplitState, TableOptions,
 };
+use rainstorm_table::commit::log::{CommitLog, Since};
+use rainstorm_table::options::Options;
+use rainstorm_table::table_root::TableRoot;
 
-use super::commit::log::{CommitLog, Since};
-use super::options::Options;
 use super::source::position::Position;
 use super::source::rank::place_of;
 use super::source::sequence::unpacked;
-use super::table_root::TableRoot;
 use super::watch::monitor::{KnownFiles, Unread, next_commits};
 use super::{FilesystemSource, is_read_once};
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use rainstorm_core::storage::s3::Service;
-
-use super::pattern::Pattern;
-use super::table_root;
+use rainstorm_table::pattern::Pattern;
+use rainstorm_table::table_root;
 
 /// Returns whether two tables may share files: one is in the other's directory, or matches its
 /// pattern.

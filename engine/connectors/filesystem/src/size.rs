@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use rainstorm_core::Result;
 use rainstorm_core::storage::Storage;
-
-use super::options::{Options, is_read_once};
-use super::table_root::TableRoot;
+use rainstorm_table::options::{Options, is_read_once};
+use rainstorm_table::table_root::TableRoot;
 
 /// The assumed size of a value in Parquet or CSV.
 const VALUE_BYTES: u64 = 6;
@@ -32,6 +31,6 @@ pub async fn estimated_rows(
 }
 
 /// Estimates the rows in this many bytes of Parquet or CSV.
-pub(crate) fn rows_in(bytes: u64, columns: usize) -> u64 {
+pub fn rows_in(bytes: u64, columns: usize) -> u64 {
     bytes / VALUE_BYTES / columns.max(1) as u64
 }

@@ -17,7 +17,6 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::time::{Zone, with_shown_zone};
-use rainstorm_filesystem::managed;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::lookup::{AccessPath, KeyValue, Lookup, Shape};
@@ -27,6 +26,7 @@ use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
 use rainstorm_planner::user::{USER, User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
+use rainstorm_relation as managed;
 use rainstorm_runtime::batch_query::tables_of;
 use rainstorm_timeline::{Probe, Timeline};
 

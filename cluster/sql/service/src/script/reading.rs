@@ -15,11 +15,11 @@ use rainstorm_core::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::MONITOR_INTERVAL;
-use rainstorm_filesystem::managed::{Snapshot, StatementRows};
 use rainstorm_planner::catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::user::Role;
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_relation::{Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, tables_of, with_small_sides_held};
 use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp, stored_bytes};
 

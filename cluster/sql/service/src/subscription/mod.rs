@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use rainstorm_builtin::http::with_inline_rows;
 use rainstorm_core::Error;
-use rainstorm_filesystem::managed::{Change, Part, Snapshot, net_of_replacement};
 use rainstorm_planner::catalog::{Catalog, TableDefinition};
+use rainstorm_relation::{Change, Part, Snapshot, net_of_replacement};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 
 pub(crate) use self::output::Subscriber;

@@ -6,8 +6,8 @@ use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::conform;
 use rainstorm_planner::script::{RowFilter, Subscription};
+use rainstorm_relation::conform;
 use rainstorm_timeline::Definition;
 
 /// Selects the rows and columns of a subscription. Cheap to clone.

@@ -15,13 +15,13 @@ use rainstorm_core::connector::{self, ConnectorContext, SplitEnumerator, SplitSt
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_filesystem::feed::{History, has_read};
-use rainstorm_filesystem::managed::split_on_timeline;
 use rainstorm_jobs::record::{DesiredState, JobRecord};
 use rainstorm_jobs::{CheckpointStore, JobState, Manifest, Message, OperatorKey};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::view_of;
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::Catalog;
+use rainstorm_relation::split_on_timeline;
 use rainstorm_timeline::{Checkpoint, Moment, Timeline};
 
 use super::view_graph::{MOVED_VARIABLE, put_on_timeline, ticked_scan};

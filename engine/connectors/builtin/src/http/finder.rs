@@ -9,7 +9,7 @@ use object_store::UpdateVersion;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::{Error, ErrorKind, Result};
-use rainstorm_filesystem::managed::{Change, Part, Reply, Request, TimelineLink};
+use rainstorm_relation::{Change, Part, Reply, Request, TimelineLink};
 
 use super::log::{Log, LogFile, Segment};
 

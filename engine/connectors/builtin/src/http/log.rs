@@ -28,7 +28,7 @@ use rainstorm_base::format::Format;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::Part;
+use rainstorm_relation::Part;
 use serde::{Deserialize, Serialize};
 
 /// The version of a head whose log is on the timeline, which has the later rows. Release 0.2 refuses

@@ -8,7 +8,7 @@ use futures::stream::{self, BoxStream};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, Snapshot};
+use rainstorm_relation::{Part, Snapshot};
 
 use super::finder::{Finder, Found, ScannedLog};
 use super::log::Log;

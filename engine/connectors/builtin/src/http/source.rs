@@ -19,8 +19,8 @@ use rainstorm_core::connector::{
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::option::{OptionResult, Options, metadata_key};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::Snapshot;
 use rainstorm_formats::adapt;
+use rainstorm_relation::Snapshot;
 use serde::{Deserialize, Serialize};
 
 use super::finder::{Finder, Found, ScannedLog};

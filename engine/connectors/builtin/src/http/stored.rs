@@ -13,7 +13,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Change, ChangeFile, Part};
+use rainstorm_relation::{Change, ChangeFile, Part};
 
 use super::admission::{Admitted, Keys, combined};
 use super::files::{

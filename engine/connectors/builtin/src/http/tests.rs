@@ -10,8 +10,8 @@ use rainstorm_core::connector::timeline::{Following, ManagedScan, Reads, Timesta
 use rainstorm_core::connector::{JobPositions, PositionStore, Read, SourceReader, Split};
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::SimulatedClock;
-use rainstorm_filesystem::managed::{Change, Part, Reply, Request, TimelineClient, TimelineLink};
 use rainstorm_formats::json_text;
+use rainstorm_relation::{Change, Part, Reply, Request, TimelineClient, TimelineLink};
 
 use super::*;
 

@@ -11,8 +11,8 @@ use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::type_sql;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{ParquetBytes, ParquetFile, SAMPLE_HINT, is_fine_time};
+use rainstorm_table::table_root::TableRoot;
 
-use super::super::table_root::TableRoot;
 use super::SEQUENCE;
 use super::sample::{Values, read_all, refused};
 

@@ -24,14 +24,14 @@ pub use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Kind};
+use rainstorm_table::options::is_read_once;
+use rainstorm_table::partition;
+use rainstorm_table::specs::STRICT;
+use rainstorm_table::table_root::TableRoot;
 
 pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
 use self::sample::{Sampler, Values, refused};
-use super::options::is_read_once;
-use super::partition;
-use super::specs::STRICT;
-use super::table_root::TableRoot;
 
 /// The maximum number of inferred columns.
 const COLUMNS_MAX: usize = 10_000;

@@ -7,9 +7,8 @@ use object_store::{ObjectMeta, ObjectStoreExt};
 use rainstorm_core::option::Options;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, Decompressor, Encoding, Format};
-
-use super::super::options::sample_bytes;
-use super::super::table_root::TableRoot;
+use rainstorm_table::options::sample_bytes;
+use rainstorm_table::table_root::TableRoot;
 
 /// The options of a table.
 pub(super) type Values = BTreeMap<String, String>;

@@ -1,14 +1,7 @@
 //! The `filesystem` sink.
 
-pub(crate) mod encoder;
-pub(crate) mod name_limits;
-pub(crate) mod part;
-pub(crate) mod rolling;
-pub(crate) mod sequence;
-pub(crate) mod spool;
 #[cfg(test)]
 mod tests;
-pub(crate) mod writer;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,25 +16,25 @@ use rainstorm_core::connector::{
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Error, Generation, JobId, OperatorId, Result};
 use rainstorm_formats::{Format, check_type};
+use rainstorm_table::commit::committer::{Committer, CommitterState};
+use rainstorm_table::commit::flush::Flush;
+use rainstorm_table::commit::log::{CommitLog, Since};
+use rainstorm_table::commit::overwrite::{Base, Overwrite};
+use rainstorm_table::commit::record::folders;
+use rainstorm_table::commit::snapshot::Snapshot;
+use rainstorm_table::commit::state::WriterSettings;
+use rainstorm_table::compaction::keyed::{column_hashes, key_names};
+use rainstorm_table::maintenance::Maintainer;
+use rainstorm_table::options::Options;
+use rainstorm_table::partition::commit::Trigger;
+use rainstorm_table::selection::table_above;
+use rainstorm_table::table_root::TableRoot;
+use rainstorm_table::write::encoder::PartEncoder;
+use rainstorm_table::write::sequence::{self, Sequence};
+use rainstorm_table::write::writer::{Names, STAGING, TableWriter};
 use tokio::sync::Mutex;
 
-use self::encoder::PartEncoder;
-use self::sequence::Sequence;
-use self::writer::{Names, STAGING, TableWriter};
-use super::commit::committer::{Committer, CommitterState};
-use super::commit::flush::Flush;
-use super::commit::log::{CommitLog, Since};
-use super::commit::overwrite::{Base, Overwrite};
-use super::commit::record::folders;
-use super::commit::snapshot::Snapshot;
-use super::commit::state::WriterSettings;
-use super::compaction::keyed::{column_hashes, key_names};
-use super::maintenance::Maintainer;
-use super::options::Options;
-use super::partition::commit::Trigger;
-use super::selection::table_above;
 use super::source::file_source;
-use super::table_root::TableRoot;
 
 /// Writes a table's files. They are staged until a commit moves them into the table.
 #[derive(Debug)]
@@ -169,7 +162,8 @@ impl FilesystemSink {
     }
 
     /// Creates a writer whose files have these names.
-    pub(crate) async fn table_writer(&self, root: TableRoot, names: Names) -> Result<TableWriter> {
+    #[doc(hidden)]
+    pub async fn table_writer(&self, root: TableRoot, names: Names) -> Result<TableWriter> {
         let (mut options, context) = (self.options.clone(), self.context.clone());
         if let Some(commit) = options.commit.as_mut().filter(|_| self.overwrite.is_some()) {
             // All partitions are published, and complete, at the end.
@@ -182,12 +176,14 @@ impl FilesystemSink {
     }
 
     /// Reads the table's commit log.
-    pub(crate) async fn log(&self) -> Result<Snapshot> {
+    #[doc(hidden)]
+    pub async fn log(&self) -> Result<Snapshot> {
         Snapshot::read(&self.root()?, self.options.format).await
     }
 
     /// Commits a flush if `holds` for the log. Its partitions are complete, as after a bounded job.
-    pub(crate) async fn commit_flush(
+    #[doc(hidden)]
+    pub async fn commit_flush(
         &self,
         log: &mut Snapshot,
         flush: &Flush,

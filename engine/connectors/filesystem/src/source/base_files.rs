@@ -10,15 +10,15 @@ use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Read, RowDetails, Split, SplitReader};
 use rainstorm_core::sync::lock;
+use rainstorm_table::commit::log::Entry;
+use rainstorm_table::commit::record::folder_of;
+use rainstorm_table::selection::covering_log;
+use rainstorm_table::write::writer::join;
 
 use super::locate::parse_path;
 use super::position::Position;
 use super::reader::FileReader;
 use super::{FilesystemSource, rank};
-use crate::commit::log::Entry;
-use crate::commit::record::folder_of;
-use crate::selection::covering_log;
-use crate::sink::writer::join;
 use crate::watch::monitor::missed_deletions;
 
 /// For each base file, the split that reads it. Many unread files may be in the same base.

@@ -7,10 +7,9 @@ use object_store::ObjectMeta;
 use rainstorm_core::storage::InputBlocks;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
+use rainstorm_table::options::Options;
+use rainstorm_table::table_root::TableRoot;
 use tokio_util::task::AbortOnDropHandle;
-
-use crate::options::Options;
-use crate::table_root::TableRoot;
 
 /// The size of one fetch: large enough to amortize its cost, and small enough for a task that reads
 /// hundreds of files concurrently.

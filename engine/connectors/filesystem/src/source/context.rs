@@ -11,9 +11,8 @@ use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Malformed, RowOrigins};
-
-use crate::commit::names;
-use crate::commit::record::FLUSH_JOB;
+use rainstorm_table::commit::names;
+use rainstorm_table::commit::record::FLUSH_JOB;
 
 /// How many rows of a file are logged if their fields were replaced with NULL.
 const LOGGED_ROWS: u64 = 5;

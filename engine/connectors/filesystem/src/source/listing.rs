@@ -3,13 +3,13 @@
 use object_store::ObjectMeta;
 use rainstorm_core::connector::Split;
 use rainstorm_core::{Error, Result};
+use rainstorm_table::commit::log::CommitLog;
+use rainstorm_table::commit::names::is_rewritten;
+use rainstorm_table::selection::Selection;
+use rainstorm_table::table_root::{Listing, TableRoot};
 
 use super::position::Position;
 use super::skipped;
-use crate::commit::log::CommitLog;
-use crate::commit::names::is_rewritten;
-use crate::selection::Selection;
-use crate::table_root::{Listing, TableRoot};
 use crate::watch::monitor::Unread;
 
 /// Returns the splits by name. Their ranks follow the commits, or the names if there is no log.

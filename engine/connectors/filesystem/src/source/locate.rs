@@ -7,13 +7,13 @@ use object_store::path::Path;
 use rainstorm_core::connector::{Split, SplitState};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::Format;
+use rainstorm_table::commit::locations;
+use rainstorm_table::commit::log::CommitLog;
+use rainstorm_table::selection::covering_log;
+use rainstorm_table::table_root::TableRoot;
 
 use super::position::Position;
 use super::{FilesystemSource, sequence};
-use crate::commit::locations;
-use crate::commit::log::CommitLog;
-use crate::selection::covering_log;
-use crate::table_root::TableRoot;
 use crate::watch::monitor;
 
 impl FilesystemSource {

@@ -9,15 +9,15 @@ mod listing;
 mod locate;
 mod messages;
 pub(crate) mod pieces;
-pub(crate) mod position;
+pub mod position;
 pub(crate) mod posted;
-pub(crate) mod pushdown;
+pub mod pushdown;
 pub(crate) mod rank;
-pub(crate) mod reader;
+pub mod reader;
 mod relocate;
 pub(crate) mod sequence;
 pub(crate) mod skipped;
-pub(crate) mod tail;
+pub mod tail;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -42,6 +42,8 @@ use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::storage::Input;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::Format;
+use rainstorm_table::options::Options;
+use rainstorm_table::table_root::TableRoot;
 
 use self::base_files::Claims;
 use self::pieces::{FilePieces, OnlyPiece};
@@ -50,8 +52,6 @@ use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
 use self::relocate::Relocator;
 use self::text_file::{TextFile, TextOrigin};
-use super::options::Options;
-use super::table_root::TableRoot;
 use super::watch::follow::{GuardedPieces, LogFollower};
 use super::watch::monitor::{self, DirectoryMonitor, Poller};
 use super::watch::undecided::{self, Undecided};
@@ -125,7 +125,8 @@ impl FilesystemSource {
     }
 
     /// Returns whether the files hold changes.
-    pub(super) fn has_changes(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_changes(&self) -> bool {
         self.options.format.has_changes()
     }
 
@@ -320,8 +321,8 @@ impl Divisible for FilesystemSource {
     }
 }
 
-/// Reads one file for a compaction; see [`FileSource`](crate::compaction::keyed::FileSource).
-pub(crate) fn file_source(
+/// Reads one file for a compaction; see [`FileSource`](rainstorm_table::compaction::keyed::FileSource).
+pub fn file_source(
     spec: &SourceSpec,
     context: &ConnectorContext,
     id: String,

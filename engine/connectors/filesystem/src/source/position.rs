@@ -13,48 +13,48 @@ const FORMAT: Format = Format::new("file position", 2);
 
 /// The read position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Position {
+pub struct Position {
     /// For a text file, the offset in the decompressed content.
-    pub(crate) byte: u64,
+    pub byte: u64,
     /// For a text file, the number of lines read.
-    pub(crate) lines: u64,
+    pub lines: u64,
     /// For Parquet, the number of the next row.
-    pub(crate) row: u64,
+    pub row: u64,
     /// The byte or row at which reading stops, if that is before the end of the file.
-    pub(crate) until: Option<u64>,
+    pub until: Option<u64>,
     /// Whether reading is finished, so that the file is no longer needed.
-    pub(crate) ended: bool,
+    pub ended: bool,
     /// The version of the file. Old checkpoints lack it.
-    pub(crate) file: Option<Version>,
+    pub file: Option<Version>,
     /// The identity of the file, if it is followed.
-    pub(crate) log: Option<LogId>,
+    pub log: Option<LogId>,
     /// Whether a followed file is assumed complete, so that its last line needs no line break.
-    pub(crate) is_closed: bool,
+    pub is_closed: bool,
     /// The rank of the file in the order of the table's rows.
-    pub(crate) rank: i64,
+    pub rank: i64,
     /// Whether a commit log names the file.
-    pub(crate) is_committed: bool,
+    pub is_committed: bool,
     /// The path of the compacted file that the position refers to, if the split's own is gone.
-    pub(crate) moved: Option<String>,
+    pub moved: Option<String>,
 }
 
 /// Identifies a followed file, regardless of its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LogId {
+pub struct LogId {
     /// See `TableRoot::identity_of`.
     pub(crate) identity: String,
     /// The fingerprint of the bytes before the position.
     pub(crate) tail: Option<Tail>,
     /// Where the text begins, after the NUL bytes that truncation may leave.
-    pub(crate) start: u64,
+    pub start: u64,
     /// The fingerprint of the bytes before `until`, for lines that were just discovered.
     /// Checkpoints do not store it.
-    pub(crate) end: Option<Tail>,
+    pub end: Option<Tail>,
 }
 
 /// Distinguishes a file from one that replaces it under the same name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Version {
+pub struct Version {
     bytes: u64,
     etag: Option<String>,
     modified: String,
@@ -62,7 +62,7 @@ pub(crate) struct Version {
 
 impl Position {
     /// Returns the position at the start of a file.
-    pub(crate) fn begin(file: &ObjectMeta) -> Self {
+    pub fn begin(file: &ObjectMeta) -> Self {
         Self { file: Some(Version::of(file)), ..Self::default() }
     }
 
@@ -74,7 +74,7 @@ impl Position {
     }
 
     /// Decodes a position from a checkpoint.
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let invalid = || Error::Restore {
             what: format!("source position {text}"),
             reason: "it is not a valid file position".to_owned(),
@@ -102,7 +102,7 @@ impl Position {
     }
 
     /// Encodes the position for a checkpoint.
-    pub(crate) fn print(&self) -> String {
+    pub fn print(&self) -> String {
         let Self { byte, lines, row, until, ended, file, log, is_closed, rank, .. } = self;
         let file = file.as_ref().map(Version::to_json);
         let mut position = json!({
@@ -128,12 +128,12 @@ impl Position {
     }
 
     /// Returns the byte or the row before which reading ends.
-    pub(crate) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.until.unwrap_or(u64::MAX)
     }
 
     /// Returns where the text of the file begins.
-    pub(crate) fn start(&self) -> u64 {
+    pub fn start(&self) -> u64 {
         self.log.as_ref().map_or(0, |log| log.start)
     }
 
@@ -153,7 +153,7 @@ impl Position {
     }
 
     /// Fails if `found` is not the file that the position refers to. `name` is used in the message.
-    pub(crate) fn check(&self, found: &ObjectMeta, name: &str) -> Result<()> {
+    pub fn check(&self, found: &ObjectMeta, name: &str) -> Result<()> {
         let Some(expected) = &self.file else { return Ok(()) };
         let found = Version::of(found);
         let reason = if expected.bytes != found.bytes {

@@ -11,6 +11,7 @@ use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::option::{OptionError, OptionResult};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Malformed};
+use rainstorm_table::options::Options;
 
 use super::context::FileContext;
 use super::position::Position;
@@ -18,7 +19,6 @@ use super::pushdown::Predicates;
 use super::reader::{OpenFile, Opened, ReadRequest};
 use super::text_file::{TextFile, TextOrigin};
 use super::text_reader::TextRows;
-use crate::options::Options;
 
 /// How the bodies of one format are read.
 #[doc(hidden)]

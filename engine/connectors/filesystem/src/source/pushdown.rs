@@ -14,8 +14,7 @@ use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Predicate, is_comparison};
-
-use crate::options::Options;
+use rainstorm_table::options::Options;
 
 /// Returns whether a filter can be pushed down: it only compares columns and constants, and the
 /// table is bounded and in Parquet. An unbounded table needs all its rows to advance the watermark.
@@ -33,7 +32,7 @@ pub fn enforces(table: &TableOptions, filter: &Expr) -> bool {
 
 /// The predicates that were pushed down to a source.
 #[derive(Debug)]
-pub(crate) struct Predicates {
+pub struct Predicates {
     /// Over the table's columns.
     filters: Vec<Arc<dyn PhysicalExpr>>,
     table_schema: SchemaRef,
@@ -54,7 +53,7 @@ impl Predicates {
     }
 
     /// Creates the predicates from a source's pushed-down filters.
-    pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
+    pub fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
         let filters = filters.iter().flat_map(split_conjunction).cloned().collect();
         Self { filters, table_schema: Arc::clone(table_schema) }
     }

@@ -1,6 +1,6 @@
 //! The rank of a committed file in a followed table. Of two upserts, the higher rank wins.
 
-use crate::commit::record::Origin;
+use rainstorm_table::commit::record::Origin;
 
 /// The bits that hold a file's index in its commit.
 const INDEX_BITS: u32 = 24;

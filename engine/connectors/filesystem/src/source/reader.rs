@@ -12,6 +12,9 @@ use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::shortened;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Kind, ParquetFile, ParquetRows, parse_value};
+use rainstorm_table::options::Options;
+use rainstorm_table::partition;
+use rainstorm_table::table_root::TableRoot;
 
 use super::context::{ColumnSource, FileContext, Places, Projection};
 use super::file_metadata;
@@ -22,25 +25,22 @@ use super::text_content::TextContent;
 use super::text_file::{TextFile, TextOrigin};
 use super::text_reader::{CsvLayout, TextLayout, TextRows};
 use crate::infer::compare_footer;
-use crate::options::Options;
-use crate::partition;
-use crate::table_root::TableRoot;
 
 /// The options, columns and predicates with which a file is read.
-pub(crate) struct ReadRequest<'a> {
-    pub(crate) options: &'a Options,
-    pub(crate) table_schema: &'a SchemaRef,
-    pub(crate) schema: &'a SchemaRef,
-    pub(crate) predicates: &'a Predicates,
+pub struct ReadRequest<'a> {
+    pub options: &'a Options,
+    pub table_schema: &'a SchemaRef,
+    pub schema: &'a SchemaRef,
+    pub predicates: &'a Predicates,
     /// The names of the order columns (rank, file and position), if the table has them.
-    pub(crate) order_columns: Option<&'a [String; 3]>,
+    pub order_columns: Option<&'a [String; 3]>,
     /// The name of the file in which the rows were found, if that may not be the file that is read.
-    pub(crate) first_name: Option<&'a str>,
-    pub(crate) context: &'a ConnectorContext,
+    pub first_name: Option<&'a str>,
+    pub context: &'a ConnectorContext,
 }
 
 /// A file that has been opened for a [`ReadRequest`].
-pub(crate) struct OpenFile {
+pub struct OpenFile {
     pub(crate) parts: Arc<FileContext>,
     pub(crate) rows: Opened,
 }
@@ -53,7 +53,7 @@ pub(crate) enum Opened {
 
 impl OpenFile {
     /// Opens a file of the table at `root`. Returns `None` if partition pruning excludes it.
-    pub(crate) async fn open(
+    pub async fn open(
         root: &TableRoot,
         meta: ObjectMeta,
         position: &Position,
@@ -120,7 +120,7 @@ impl OpenFile {
 }
 
 /// Reads a file, or a piece of it.
-pub(crate) struct FileReader {
+pub struct FileReader {
     parts: Arc<FileContext>,
     rows: FormatReader,
     position: Position,
@@ -137,7 +137,7 @@ enum FormatReader {
 
 impl FileReader {
     /// Reads from a position up to its end, and at most `limit` rows.
-    pub(crate) fn new(file: OpenFile, position: Position, limit: Option<u64>) -> Result<Self> {
+    pub fn new(file: OpenFile, position: Position, limit: Option<u64>) -> Result<Self> {
         let rows = match file.rows {
             Opened::Text(layout, content) => match layout.messages() {
                 Some(layout) => {

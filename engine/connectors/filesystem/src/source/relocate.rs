@@ -5,15 +5,15 @@ use std::collections::HashMap;
 
 use object_store::path::Path;
 use rainstorm_core::Result;
+use rainstorm_table::commit::log::{CommitLog, Entry, Since};
+use rainstorm_table::commit::provenance::{Provenance, Span, base_name};
+use rainstorm_table::commit::record::folder_of;
+use rainstorm_table::selection::covering_log;
+use rainstorm_table::table_root::TableRoot;
+use rainstorm_table::write::writer::join;
 use tokio::sync::Mutex;
 
 use super::position::Position;
-use crate::commit::log::{CommitLog, Entry, Since};
-use crate::commit::provenance::{Provenance, Span, base_name};
-use crate::commit::record::folder_of;
-use crate::selection::covering_log;
-use crate::sink::writer::join;
-use crate::table_root::TableRoot;
 
 /// How many spans are cached before the cache is emptied. The provenance of one file may add more.
 const CACHED_SPANS_MAX: usize = 250_000;

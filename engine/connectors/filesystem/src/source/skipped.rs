@@ -8,11 +8,11 @@ use object_store::path::Path;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Read, SplitReader};
 use rainstorm_core::format::notes::InputNotes;
+use rainstorm_table::stand_in::{explain, is_stand_in};
+use rainstorm_table::table_root::TableRoot;
 
 use super::position::Position;
 use super::reader::EndedReader;
-use crate::stand_in::{explain, is_stand_in};
-use crate::table_root::TableRoot;
 
 /// Returns the position at which a listed file begins. That of a stand-in is its end.
 pub(crate) fn begin(file: &ObjectMeta) -> Position {

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 /// The length and hash of the last bytes that were read. They identify the file after it has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Tail {
-    pub(crate) bytes: usize,
-    pub(crate) hash: u64,
+pub struct Tail {
+    pub bytes: usize,
+    pub hash: u64,
 }
 
 impl Tail {
@@ -16,7 +16,7 @@ impl Tail {
     pub(crate) const BYTES_MAX: usize = 64;
 
     /// Fingerprints the end of these blocks.
-    pub(crate) fn of<'a>(
+    pub fn of<'a>(
         text: impl IntoIterator<Item = &'a Bytes, IntoIter: DoubleEndedIterator>,
     ) -> Self {
         let bytes = text.into_iter().rev().flat_map(|block| block.iter().rev());

@@ -9,18 +9,18 @@ use object_store::ObjectMeta;
 use rainstorm_core::storage::{Input, Storage};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{CarriageReturns, Encoding, Format, RecordEnds, SeparatorRows};
+use rainstorm_table::commit::names::is_written_by_job;
+use rainstorm_table::commit::packs::FOLDER;
+use rainstorm_table::options::Options;
+use rainstorm_table::partition;
+use rainstorm_table::table_root::TableRoot;
+use rainstorm_table::write::writer::join;
 
 use super::blocks::Blocks;
 use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
-use crate::commit::names::is_written_by_job;
-use crate::commit::packs::FOLDER;
 use crate::infer::SEQUENCE;
-use crate::options::Options;
-use crate::partition;
-use crate::sink::writer::join;
-use crate::table_root::TableRoot;
 
 /// Begins the names of the files that the sink writes.
 const PART: &str = "part-";

@@ -13,6 +13,7 @@ use rainstorm_formats::{
     MESSAGE_BYTES_MAX, Malformed, MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
     SeparatorRows, ValueRules, bom_length, hint,
 };
+use rainstorm_table::options::TextOptions;
 
 use super::context::FileContext;
 use super::messages::MessageLayout;
@@ -20,7 +21,6 @@ use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
 use super::text_file::{Provenance, TextFile, TextOrigin};
-use crate::options::TextOptions;
 
 /// The fields of a CSV file. They depend only on its first lines, so every reader gets the same
 /// layout.

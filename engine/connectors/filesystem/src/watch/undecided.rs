@@ -9,14 +9,14 @@ use async_trait::async_trait;
 use object_store::ObjectMeta;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_table::commit::log::CommitLog;
+use rainstorm_table::commit::names::is_written_by_job;
+use rainstorm_table::options::Options;
+use rainstorm_table::selection::Selection;
+use rainstorm_table::table_root::TableRoot;
 
 use super::follow::LogFollower;
 use super::monitor::{self, DirectoryMonitor, Poller, Shard, Unread};
-use crate::commit::log::CommitLog;
-use crate::commit::names::is_written_by_job;
-use crate::options::Options;
-use crate::selection::Selection;
-use crate::table_root::TableRoot;
 
 /// The position of a shard until the choice is made. Release 0.1.0 refuses its version.
 const UNDECIDED: &str = r#"{"version":3,"undecided":true}"#;

@@ -13,7 +13,7 @@ use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::upstream::{RowChanges, TransactionId};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, PartWriter, Snapshot, conform};
+use rainstorm_relation::{Part, PartWriter, Snapshot, conform};
 use rainstorm_timeline::{Definition, Timeline};
 
 /// What the log says about a table.

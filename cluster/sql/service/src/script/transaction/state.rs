@@ -7,9 +7,9 @@ use std::time::Duration;
 use rainstorm_base::sync::lock;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
-use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::transaction::Isolation;
 use rainstorm_planner::write::WritePlan;
+use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::{
     Definition, Timeline, Write, WriteMark, WriteWatch, WrittenRows, with_uncommitted,
 };

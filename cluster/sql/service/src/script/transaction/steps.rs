@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
-use rainstorm_filesystem::managed::{Part, PartWriter};
 use rainstorm_planner::transaction::{self, Isolation, TransactionStep};
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_relation::{Part, PartWriter};
 use rainstorm_timeline::{Access, Write, WriteMark, WrittenRows};
 
 use super::state::{TableChanges, Transaction};

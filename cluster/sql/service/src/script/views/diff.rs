@@ -11,9 +11,9 @@ use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{self, SplitState};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Snapshot, net_of_replacement};
 use rainstorm_jobs::{Manifest, OperatorKey};
 use rainstorm_planner::catalog::TableDefinition;
+use rainstorm_relation::{Snapshot, net_of_replacement};
 use rainstorm_timeline::Timeline;
 
 use super::builds::Build;

@@ -14,13 +14,13 @@ use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{JobGraph, SourceSpec};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{PartWriter, Snapshot};
 use rainstorm_jobs::inheritance::{DerivedRows, Inheritance, Predecessor, Seed};
 use rainstorm_jobs::{Manifest, PlanChoices, StatePlace, restore};
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_planner::infer::FILTERS_ABOVE_STATE;
 use rainstorm_planner::script::Step;
 use rainstorm_proto::client::{ExecuteRequest, Restore};
+use rainstorm_relation::{PartWriter, Snapshot};
 use rainstorm_timeline::{Access, Definition, HeldView, Timeline, Write};
 
 use super::builds::Build;

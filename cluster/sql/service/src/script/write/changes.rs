@@ -8,8 +8,8 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::columns::cast_to_field;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, PartWriter};
 use rainstorm_planner::write::{ChangeQuery, WritePlan};
+use rainstorm_relation::{Part, PartWriter};
 use rainstorm_timeline::WrittenRows;
 
 use super::errors::{failed, failed_check, null_value};

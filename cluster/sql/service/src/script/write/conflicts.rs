@@ -6,8 +6,8 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use futures::TryStreamExt as _;
 use rainstorm_core::Result;
-use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::write::Transient;
+use rainstorm_relation::{Part, Snapshot};
 
 use super::changes::{ChangedRows, Changes, Collected};
 use super::errors::{affected_twice, failed, key_text};

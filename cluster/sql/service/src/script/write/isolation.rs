@@ -8,9 +8,9 @@ use futures::TryStreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::batch::columns::normalise;
 use rainstorm_core::hash::hash_columns;
-use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::transaction::LockMode;
 use rainstorm_planner::write::WriteKind;
+use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::WrittenRows;
 
 use super::changes::Collected;

@@ -13,7 +13,7 @@ use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::memory::{MemoryBudget, Reservation};
-use rainstorm_filesystem::managed::{Part, Snapshot};
+use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::Timeline;
 
 use super::changes::Collected;

@@ -14,8 +14,8 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::BatchQuery;
-use rainstorm_filesystem::managed::Part;
 use rainstorm_planner::write::{WithPart, WritePlan};
+use rainstorm_relation::Part;
 
 use super::errors::failed;
 use super::keys::KeySet;

@@ -14,11 +14,11 @@ use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads, Timest
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::memory::{MemoryBudget, Reservation};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Change, Part, Snapshot, StatementRows};
 use rainstorm_formats::notes::InputNotes;
 use rainstorm_planner::write::Transient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress};
+use rainstorm_relation::{Change, Part, Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, run_noting};
 use tokio::sync::mpsc;
 use tonic::Status;

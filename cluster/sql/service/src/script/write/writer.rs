@@ -10,9 +10,9 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::hash::{hash_bytes, hash_keys};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::managed::{Part, Snapshot};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::write::{ChangeQuery, Transient, WriteKind, WritePlan};
+use rainstorm_relation::{Part, Snapshot};
 use rainstorm_runtime::batch_query::tables_of;
 use rainstorm_timeline::{Access, Locks, Timeline, Timestamp, Write, WrittenRows};
 

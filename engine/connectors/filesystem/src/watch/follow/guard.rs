@@ -4,11 +4,11 @@ use async_trait::async_trait;
 use object_store::path::Path;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Pieces, Split, SplitReader};
+use rainstorm_table::table_root::TableRoot;
 
 use crate::source::pieces::FilePieces;
 use crate::source::position::{LogId, Position};
 use crate::source::reader::EndedReader;
-use crate::table_root::TableRoot;
 
 type Piece = (Split, Box<dyn SplitReader>);
 

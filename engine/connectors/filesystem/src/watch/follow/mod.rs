@@ -28,19 +28,19 @@ use rainstorm_core::sync::lock;
 use rainstorm_core::time::{Instant, TimestampMs};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::Compression;
+use rainstorm_table::commit::log::CommitLog;
+use rainstorm_table::commit::names::is_rewritten;
+use rainstorm_table::options::Options;
+use rainstorm_table::stand_in;
+use rainstorm_table::table_root::{Listing, TableRoot};
 
 pub(crate) use self::guard::GuardedPieces;
 use self::names::{generation, sequence_of};
 use super::monitor::{
     Poller, Shard, compacted, malformed_shard, sort_by_time, take_shards, version_of,
 };
-use crate::commit::log::CommitLog;
-use crate::commit::names::is_rewritten;
-use crate::options::Options;
 use crate::source::position::{LogId, Position};
 use crate::source::tail::Tail;
-use crate::stand_in;
-use crate::table_root::{Listing, TableRoot};
 
 /// How much appended data is searched for a line break.
 const LOOK_BYTES: u64 = 64 << 10;

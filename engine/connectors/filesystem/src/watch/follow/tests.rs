@@ -12,13 +12,13 @@ use rainstorm_core::connector::{Divisible, PieceSize, Read, Split, SplitState, W
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::{Clock, SimulatedClock};
 use rainstorm_formats::RECORD_BYTES_MAX;
+use rainstorm_table::options::Options;
+use rainstorm_table::table_root::TableRoot;
 
 use super::LogFollower;
 use crate::FilesystemSource;
-use crate::options::Options;
 use crate::source::position::Position;
 use crate::source::testing::Files;
-use crate::table_root::TableRoot;
 use crate::watch::monitor::{Poller, unknown};
 use rainstorm_core::testing::rows_as_text;
 

@@ -11,20 +11,20 @@ use object_store::path::Path;
 use rainstorm_core::connector::{Split, SplitState};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::{Error, Result};
+use rainstorm_table::commit::locations;
+use rainstorm_table::commit::log::{CommitLog, Entry, Since};
+use rainstorm_table::commit::provenance::{Provenance, Run, in_folder, stretches};
+use rainstorm_table::commit::record::Origin;
+use rainstorm_table::commit::snapshot::missing_file;
+use rainstorm_table::commit::splice::extensions;
+use rainstorm_table::selection::Selection;
+use rainstorm_table::table_root::TableRoot;
+use rainstorm_table::write::writer::join;
 
 use super::known_files::{Committed, Cursor, KnownFiles};
 use super::{Shard, version_of};
-use crate::commit::locations;
-use crate::commit::log::{CommitLog, Entry, Since};
-use crate::commit::provenance::{Provenance, Run, in_folder, stretches};
-use crate::commit::record::Origin;
-use crate::commit::snapshot::missing_file;
-use crate::commit::splice::extensions;
-use crate::selection::Selection;
-use crate::sink::writer::join;
 use crate::source::position::Position;
 use crate::source::rank;
-use crate::table_root::TableRoot;
 
 /// Searches a log for the rows that one worker has not read.
 pub(crate) struct Unread<'a> {

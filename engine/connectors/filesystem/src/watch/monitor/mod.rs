@@ -16,6 +16,10 @@ use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs};
 use rainstorm_core::{Error, Result};
+use rainstorm_table::commit::log::{CommitLog, Since};
+use rainstorm_table::commit::names::is_rewritten;
+use rainstorm_table::selection::Selection;
+use rainstorm_table::table_root::{Listing, TableRoot, version_hash};
 
 use self::commits::check_removal;
 pub(crate) use self::commits::{
@@ -23,12 +27,8 @@ pub(crate) use self::commits::{
 };
 use self::known_files::Cursor;
 pub(crate) use self::known_files::KnownFiles;
-use crate::commit::log::{CommitLog, Since};
-use crate::commit::names::is_rewritten;
-use crate::selection::Selection;
 use crate::source::position::Position;
 use crate::source::skipped;
-use crate::table_root::{Listing, TableRoot, version_hash};
 
 /// Suffixes that upload tools and browsers give to a file until it is complete, in lower case.
 const TEMPORARY_SUFFIXES: [&str; 11] = [

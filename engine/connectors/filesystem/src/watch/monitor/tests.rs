@@ -10,10 +10,10 @@ use rainstorm_core::connector::{Split, SplitState, Watch};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::{Clock, Instant, SimulatedClock, TimestampMs};
+use rainstorm_table::table_root::TableRoot;
 
 use super::{DirectoryMonitor, Poller, unknown, version_of};
 use crate::source::testing::{Files, read_split, write};
-use crate::table_root::TableRoot;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Long after every file was written.
