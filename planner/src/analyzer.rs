@@ -36,6 +36,7 @@ use crate::coerce::{
     null_arrays, quotients, range_frames, related_arguments, row_casts, set_operations,
     time_precision, time_zones, type_hints, wide_sums,
 };
+use crate::context::QueryContext;
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
 use crate::normalize::{
@@ -43,7 +44,6 @@ use crate::normalize::{
     repeated_ctes,
 };
 use crate::options::options;
-use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::stream::{Pinned, Sealed, TemporalTable, node_of, plan_of};
 use crate::subquery::{by_key, dependent, extract, lateral, predicates, scalar};

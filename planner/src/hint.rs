@@ -9,14 +9,12 @@
 //! [inputs]. The hint holds the input's TTL, or is empty. `SELECT /*+ ORDERED */` becomes one more
 //! after those.
 
+pub(crate) use rainstorm_catalog::syntax::tables::{TABLE, parts, parts_mut};
 use sqlparser::ast::{
     BinaryOperator, Expr, Ident, OptimizerHint, OptimizerHintStyle, Select, TableFactor, Value,
 };
 
 use crate::statement::TableOption;
-
-/// The keyword before a table argument.
-pub(crate) const TABLE: &str = "TABLE";
 
 /// The hint that keeps joins in their written order.
 pub(crate) const ORDERED: &str = "ORDERED";
@@ -65,22 +63,6 @@ pub(crate) fn argument(table: Expr, hints: Vec<Expr>) -> Expr {
     }
     let parts = std::iter::once(table).chain(hints).collect();
     Expr::Prefixed { prefix: Ident::new(TABLE), value: Box::new(Expr::Tuple(parts)) }
-}
-
-/// Splits the expression after TABLE into the table and its hints.
-pub(crate) fn parts(argument: &Expr) -> (&Expr, &[Expr]) {
-    match argument {
-        Expr::Tuple(parts) => parts.split_first().unwrap_or((argument, &[])),
-        table => (table, &[]),
-    }
-}
-
-/// Like [`parts`], but mutable.
-pub(crate) fn parts_mut(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])> {
-    match argument {
-        Expr::Tuple(parts) => parts.split_first_mut(),
-        table => Some((table, &mut [])),
-    }
 }
 
 /// Returns the relations in a SELECT's FROM clause, in source order.

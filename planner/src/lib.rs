@@ -40,9 +40,11 @@
 mod access;
 mod analyzer;
 mod bind;
-pub mod catalog;
 mod check;
 mod coerce;
+mod compat;
+#[doc(hidden)]
+pub mod context;
 mod define;
 mod diagnose;
 mod differences;
@@ -51,12 +53,13 @@ mod execution;
 mod explain;
 mod expression;
 pub mod finding;
+mod hidden_options;
 mod hint;
 pub mod infer;
 mod inspect;
 mod interval;
 mod lower;
-mod managed;
+mod metadata_columns;
 mod normalize;
 mod options;
 mod parse;
@@ -67,16 +70,18 @@ mod privileges;
 mod python;
 mod query;
 mod rejects;
+
 mod resolve;
 mod rewrite;
-pub mod script;
-pub mod session;
 pub mod settings;
 mod show;
 pub mod statement;
+#[doc(hidden)]
+pub mod steps;
 mod stored;
 mod stream;
 mod subquery;
+mod system_tables;
 mod table_options;
 #[doc(hidden)]
 pub mod transaction;
@@ -87,12 +92,15 @@ mod walk;
 #[doc(hidden)]
 pub mod write;
 
+pub use compat::{catalog, script, session};
 pub use explain::annotated_graph;
 pub use planner::Planner;
 #[doc(hidden)]
+pub use planner::table_of_generation;
+#[doc(hidden)]
 pub use privileges::{Accounts, Audience, Needs};
 #[doc(hidden)]
-pub use stored::{CatalogFiles, StoredCatalog};
+pub use stored::{CatalogFiles, Form, StoredCatalog, to_definitions, to_document, to_script};
 // Linking the engine registers the built-in connectors and formats.
 #[cfg(test)]
 use rainstorm_engine as _;

@@ -6,6 +6,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, lit};
 use rainstorm_functions::Registry;
 
+pub(crate) use rainstorm_catalog::{input_function, text_sql};
 pub use rainstorm_core::wording::{identifier_sql, type_sql};
 
 /// Returns the length in `VARCHAR(n)` or `CHAR(n)`, and the function that enforces it.
@@ -50,20 +51,4 @@ pub(crate) fn with_declared_digits(
     let Some(unit) = coarser_unit(declared) else { return Ok(value) };
     let width = ScalarValue::new_interval_mdn(0, 0, unit.cast_signed());
     Ok(functions.udf("date_bin")?.call(vec![lit(width), value]))
-}
-
-/// Returns a string literal.
-pub(crate) fn text_sql(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}
-
-/// Returns the function that checks a string and gives it the canonical form of a declared type, if
-/// that is UUID, JSON or JSONB.
-pub(crate) fn input_function(declared: &str) -> Option<&'static str> {
-    match declared {
-        "UUID" => Some("postgres_uuid"),
-        "JSON" => Some("postgres_json"),
-        "JSONB" => Some("postgres_jsonb"),
-        _ => None,
-    }
 }

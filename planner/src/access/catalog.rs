@@ -1,10 +1,10 @@
 //! Checks the statements about schemas, roles and privileges.
 
+use rainstorm_catalog::{EVERYONE, Namespace};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{CURRENT_USER, Checked, Rights, only_admins};
-use crate::catalog::{EVERYONE, Namespace};
 use crate::statement::{CatalogCommand, Granted, Listing, Object};
 use crate::user::Role;
 

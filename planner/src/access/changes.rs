@@ -2,15 +2,15 @@
 //!
 //! The catalogs are compared, so no kind of statement can change the object of another user.
 
+use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation};
 use sqlparser::tokenizer::Span;
 
 use super::queries::{check_columns, check_tables};
 use super::{Checked, Rights, denied, only_admins};
-use crate::catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation};
+use crate::context::Session;
 use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
-use crate::session::Session;
 use crate::statement::{CatalogCommand, Statement, TableCommand, TableOption, ViewCommand};
 use crate::user::{Role, User};
 
@@ -88,8 +88,8 @@ pub(super) fn stored(
         (Statement::CreateTable(create), Some(Relation::Table(table))) => {
             let options = create.options.iter().filter(|it| !it.is_constraint());
             let options = options.map(|it| (it.key.as_str(), &it.value));
-            let defaults = table.defaults();
-            let own = table.printed_options().map(|(key, value)| (key.as_str(), value));
+            let defaults = table.constraints.defaults.clone();
+            let own = table.options.iter().map(|(key, value)| (key.as_str(), value));
             let is_same = |it: &TableOption| {
                 it.defaulted_column().is_none_or(|column| defaults.get(column) == Some(&it.value))
             };
@@ -98,7 +98,7 @@ pub(super) fn stored(
             options.eq([("connector", &table.connector)].into_iter().chain(own))
                 && create.columns.len() == table.columns.len()
                 && create.options.iter().all(is_same)
-                && checks.eq(table.checks())
+                && checks.eq(table.constraints.checks.clone())
                 && create.like.is_none()
                 && check_columns(&create.columns, create.watermark.as_ref()).is_ok()
         }

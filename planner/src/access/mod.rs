@@ -21,9 +21,9 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::changes::record_owners;
 pub(crate) use self::statements::reads_no_rows;
+use crate::context::Session;
 use crate::error::SqlError;
 use crate::privileges::{Checked, Holder, Needs, denied};
-use crate::session::Session;
 use crate::user::User;
 
 /// The words that name the session's user.

@@ -5,6 +5,7 @@
 
 use std::ops::ControlFlow;
 
+use rainstorm_catalog::Relation;
 use sqlparser::ast::{
     Expr, Ident, ObjectName, ObjectNamePart, Statement, TableFactor, Visit, Visitor,
 };
@@ -12,10 +13,10 @@ use sqlparser::tokenizer::Span;
 
 use super::options::check_hint;
 use super::{Checked, only_admins};
-use crate::catalog::{Relation, system_tables};
 use crate::error::SqlError;
 use crate::hint;
 use crate::statement::{ColumnClause, ColumnClauseKind};
+use crate::system_tables::system_tables;
 use crate::visit::visit;
 
 /// The tables about the cluster that everyone may read. The others show files and logs.

@@ -1,6 +1,7 @@
 //! Checks a statement before it is planned. The matches have no wildcards, so that a new statement
 //! does not compile until it is classified here.
 
+use rainstorm_catalog::{Namespace, Privilege};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
@@ -8,7 +9,6 @@ use super::changes::stored;
 use super::options::{check_hint, check_option, check_options, check_settings};
 use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, only_admins};
-use crate::catalog::{Namespace, Privilege};
 use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
@@ -316,7 +316,7 @@ impl Rights<'_> {
     /// Checks the options that a table has, except those in `kept`.
     fn check_options_of(self, name: &Ident, kept: &[&str]) -> Checked {
         let Some(table) = self.session.table(&name.value) else { return Ok(()) };
-        let options = table.plain_options();
+        let options = table.options.clone();
         let mut options = options.iter().filter(|(key, _)| !kept.contains(&key.as_str()));
         check_option("connector", &table.connector, name.span)?;
         options.try_for_each(|(key, value)| check_option(key, value, name.span))

@@ -6,8 +6,8 @@
 use datafusion::common::TableReference;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
+use rainstorm_catalog::ViewDefinition;
 
-use crate::catalog::ViewDefinition;
 use crate::infer::choose;
 use crate::inspect::SECURITY_BARRIER;
 use crate::privileges;

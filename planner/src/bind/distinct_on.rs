@@ -19,12 +19,12 @@ use datafusion::logical_expr::{
     Distinct, DistinctOn, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder, Sort,
     WindowFunctionDefinition, lit,
 };
+use rainstorm_catalog::CatalogTable;
 use rainstorm_functions::Registry;
 use sqlparser::ast::{
     self, Expr as SqlExpr, OrderByKind, Query, SelectItem, SetExpr, Spanned, Value, VisitorMut,
 };
 
-use crate::catalog::CatalogTable;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::inspect::{describe, internal_name};
 use crate::visit::{Rewrite, visit_mut};

@@ -10,10 +10,10 @@ use datafusion::logical_expr::planner::{
 };
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::CatalogTable;
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::TableFactor;
 
-use crate::catalog::CatalogTable;
 use crate::hint;
 use crate::statement::TableOption;
 

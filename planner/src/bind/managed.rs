@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::timeline::{Definition, Following, Reads};
 
 use super::Binder;
-use crate::catalog::TableDefinition;
 use crate::inspect::describe;
 use crate::settings::TimelineUse;
 

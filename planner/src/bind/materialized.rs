@@ -6,11 +6,11 @@ use std::sync::Arc;
 use datafusion::common::TableReference;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
+use rainstorm_catalog::{MaterializedView, TableDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::relation::PlannedRelation;
 use super::{Binder, physical};
-use crate::catalog::{MaterializedView, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, fail};
 
 impl Binder<'_> {

@@ -4,10 +4,10 @@ use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry as _;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::option::metadata_field_name;
 
 use super::{Binder, physical};
-use crate::catalog::{Column, TableDefinition};
 use crate::types::{input_function, with_declared_digits};
 
 impl Binder<'_> {

@@ -72,18 +72,20 @@ use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
+use rainstorm_catalog::{Relation, RelationKind, ViewDefinition};
+
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
-use crate::catalog::{Relation, RelationKind, ViewDefinition, followed};
 use crate::coerce::decimals::DecimalOperations;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
 use crate::privileges;
 use crate::python::PythonCall;
 use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
-use crate::session::QueryContext;
 use crate::settings::{Overflow, RuntimeMode};
 use crate::stream::{Pinned, WINDOW_COLUMNS, plan_of};
+use crate::system_tables::followed;
 use crate::visit::check_cancelled;
 
 /// Binds a query. Tables become scans, and views are inlined.

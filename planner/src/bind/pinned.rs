@@ -22,6 +22,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::syntax::pin::{Pin, callers_argument};
 use rainstorm_core::graph::hash_of;
 use rainstorm_functions::{Registry, argument_column, call_number, is_non_deterministic};
 use sqlparser::ast::{Expr as SqlExpr, FunctionArguments, Ident, VisitMut, VisitorMut};
@@ -29,9 +30,8 @@ use sqlparser::tokenizer::Span;
 
 use super::bind_expression;
 use super::staged::Typing;
+use crate::context::{QueryContext, Session};
 use crate::parse::call;
-use crate::parse::pin::{Pin, callers_argument};
-use crate::session::{QueryContext, Session};
 use crate::visit::{Rewrite, visit_mut};
 use crate::walk::is_subquery;
 

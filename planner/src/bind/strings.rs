@@ -12,9 +12,9 @@ use sqlparser::ast::{
     Spanned, UnaryOperator, Value, ValueWithSpan, VisitMut,
 };
 
+use crate::context::QueryContext;
 use crate::parse::call;
 use crate::resolve::is_unexpanded;
-use crate::session::QueryContext;
 use crate::visit::change_expressions;
 
 /// Rewrites the expressions in a part of a statement.

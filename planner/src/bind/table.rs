@@ -6,14 +6,15 @@ use std::sync::Arc;
 use datafusion::common::TableReference;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
+use rainstorm_catalog::syntax::pin::needs_no_pin;
+use rainstorm_catalog::{CatalogTable, ColumnKind, TableDefinition};
 use rainstorm_core::semantics::Semantics;
 
 use super::metadata::checking_function;
 use super::relation::PlannedRelation;
 use super::{Binder, changelog, physical};
-use crate::catalog::{CatalogTable, ColumnKind, TableDefinition};
 use crate::error::fail;
-use crate::parse::pin::needs_no_pin;
+use crate::metadata_columns::MetadataColumns as _;
 use crate::stream::{Results, derive};
 use crate::types::coarser_unit;
 

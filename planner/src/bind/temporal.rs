@@ -8,9 +8,9 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
+use rainstorm_catalog::CatalogTable;
 use sqlparser::ast::{Expr as SqlExpr, Spanned, TableFactor, TableVersion};
 
-use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::stream::{AsOf, PROCTIME, TemporalTable, plan_of, version_time};
 

@@ -29,8 +29,8 @@ use super::decimals::type_decimal_operations;
 use super::related_arguments::unify_argument_types;
 use super::set_operations::{is_set_operation, unify_set_operation_types};
 use super::type_hints::annotate_deep_chains;
+use crate::context::QueryContext;
 use crate::error::fail;
-use crate::session::QueryContext;
 use crate::visit::check_cancelled;
 use crate::walk::{each_expression, has_expression};
 

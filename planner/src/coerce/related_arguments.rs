@@ -12,7 +12,7 @@ use rainstorm_functions::{ZONE_FUNCTIONS, renamed, sql_name};
 
 use super::common_type::{Common, unified_types, unify};
 use crate::check::array_elements::check_array_elements;
-use crate::session::QueryContext;
+use crate::context::QueryContext;
 
 /// Functions whose arguments are related, apart from those whose names start with `array_`.
 const RELATED: &[&str] = &[

@@ -4,16 +4,16 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_catalog::{Column, ColumnKind, Relation, TableDefinition};
 use rainstorm_core::connector::{Connector, DIALECT};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::log::check_reads_log;
 use super::{Definer, layer};
-use crate::catalog::{Column, ColumnKind, Relation, TableDefinition, is_attribute};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::parse::pin::Pin;
-use crate::session::Session;
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
 };
@@ -37,9 +37,10 @@ impl Definer<'_> {
     ) -> Result<Arc<TableDefinition>, SqlErrors> {
         let altered = Arc::new(self.redefined(session, table, alteration, span)?);
         check_reads_log(&altered, table, span)?;
-        let mut defaults = table.defaults();
+        let mut defaults = table.constraints.defaults.clone();
         defaults.retain(|name, _| altered.columns.iter().any(|column| column.name == *name));
-        if (altered.enforced_feature(), altered.defaults()) != (table.enforced_feature(), defaults)
+        if (altered.enforced_feature(), altered.constraints.defaults.clone())
+            != (table.enforced_feature(), defaults)
         {
             let message =
                 format!("table '{}' would lose its constraints or its defaults", table.name);
@@ -129,7 +130,7 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
         return Err(SqlError::at(SqlErrorCode::Exists, *span, message));
     }
     let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
-    if table.dropped_columns().iter().any(|dropped| dropped.eq_ignore_ascii_case(name)) {
+    if table.attributes.dropped_columns.iter().any(|dropped| dropped.eq_ignore_ascii_case(name)) {
         let message =
             format!("the files of '{}' may still have the dropped column '{name}'", table.name);
         return Err(invalid(*span, message).with_help("choose another name"));
@@ -175,9 +176,12 @@ fn drop_column(
     let uses = [
         (table.primary_key.contains(&name), "it belongs to the primary key"),
         (table.partitioned_by.contains(&name), "the table is partitioned by it"),
-        (table.indexes().iter().any(|it| it.columns.contains(&name)), "an index has it"),
-        (table.identities().contains_key(&name), "it is an identity column"),
-        (table.checks().values().any(|sql| is_in(sql)), "a CHECK constraint uses it"),
+        (table.attributes.indexes.iter().any(|it| it.columns.contains(&name)), "an index has it"),
+        (table.constraints.identities.contains_key(&name), "it is an identity column"),
+        (
+            table.constraints.checks.clone().values().any(|sql| is_in(sql)),
+            "a CHECK constraint uses it",
+        ),
         (table.event_time_path().first() == Some(&name.as_str()), "the watermark uses it"),
         (
             table.expressions().any(|it| is_in(&it.to_string())),
@@ -199,7 +203,8 @@ fn drop_column(
         table.options.extend((!rest.is_empty()).then(|| (option.to_owned(), rest.join(";"))));
     }
     if kind == ColumnKind::Physical && table.managed().is_some() {
-        table.set_dropped_columns(&[table.dropped_columns(), vec![name]].concat());
+        table.attributes.dropped_columns =
+            [table.attributes.dropped_columns.clone(), vec![name]].concat();
     }
     Ok(())
 }
@@ -212,7 +217,7 @@ fn check_changeable(table: &TableDefinition, key: &str, span: Span) -> Result<()
     if !is_stored
         && !["connector", DIALECT].contains(&key)
         && !option.is_constraint()
-        && !is_attribute(key)
+        && !crate::hidden_options::is_hidden(key)
     {
         return Ok(());
     }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::Relation;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{is_own, layer};
-use crate::catalog::Relation;
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::session::Session;
 
 /// Sets or removes the comment of a relation of the session, or of one of its columns.
 pub(crate) fn set_comment(

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::Schema;
+use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::Expr;
 
 use super::Definer;
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
 use crate::query::{bind_check, check_default, is_writable};
 use crate::resolve::{resolve_check, resolve_default};
-use crate::session::QueryContext;
 use crate::statement::{CreateTable, TableOption};
 
 const NO_CONNECTOR: &str = "only a table without a connector and a path";
@@ -35,11 +35,11 @@ impl Definer<'_> {
         }
         let is_copied = create.primary_key.is_empty() && table.has_enforced_key();
         let is_enforced = can_enforce && (is_copied || create.enforced_key().is_some());
-        table.set_enforced_key(is_enforced);
+        table.constraints.is_key_enforced = is_enforced;
         for column in table.columns.iter_mut().filter(|_| is_enforced) {
             column.nullable &= !table.primary_key.contains(&column.name);
         }
-        for column in table.defaults().keys().filter(|_| !is_writable) {
+        for column in table.constraints.defaults.clone().keys().filter(|_| !is_writable) {
             table.set_default(column, None);
         }
         for option in &create.options {
@@ -62,7 +62,8 @@ impl Definer<'_> {
         table: &mut TableDefinition,
         create: &CreateTable,
     ) -> Result<(), SqlErrors> {
-        let mut checks = if is_writable(table) { table.checks() } else { BTreeMap::new() };
+        let mut checks =
+            if is_writable(table) { table.constraints.checks.clone() } else { BTreeMap::new() };
         for option in &create.options {
             let Some(wanted) = option.check_name(&table.name) else { continue };
             if !is_writable(table) {
@@ -79,7 +80,7 @@ impl Definer<'_> {
             let mut names = std::iter::once(wanted.clone()).chain(numbered);
             checks.extend(names.find(|name| !checks.contains_key(name)).map(|name| (name, sql)));
         }
-        table.set_checks(&checks);
+        table.constraints.checks = checks;
         Ok(())
     }
 
@@ -112,7 +113,8 @@ impl Definer<'_> {
 }
 
 fn set_identities(table: &mut TableDefinition, create: &CreateTable) -> Result<(), SqlError> {
-    let mut identities = if is_writable(table) { table.identities() } else { BTreeMap::new() };
+    let mut identities =
+        if is_writable(table) { table.constraints.identities.clone() } else { BTreeMap::new() };
     for option in &create.options {
         let Some((name, identity)) = option.identity_column() else { continue };
         let column = table.physical_columns().find(|it| it.name == name);
@@ -121,14 +123,14 @@ fn set_identities(table: &mut TableDefinition, create: &CreateTable) -> Result<(
             return Err(error.with_help(format!("{NO_CONNECTOR} numbers its rows")));
         }
         if !column.is_some_and(|it| it.data_type.is_integer())
-            || table.defaults().contains_key(name)
+            || table.constraints.defaults.contains_key(name)
         {
             let message = format!("identity column '{name}' must be an integer without a DEFAULT");
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, option.key_span, message));
         }
         identities.insert(name.to_owned(), identity);
     }
-    table.set_identities(&identities);
+    table.constraints.identities = identities;
     Ok(())
 }
 

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{
+    Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
+    ViewDefinition, possible_dependents,
+};
 use rainstorm_core::connector::{Connector, connectors};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use crate::catalog::{
-    Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
-    ViewDefinition, possible_dependents,
-};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode};
-use crate::session::Session;
 use crate::statement::{Drop, ObjectKind};
 use crate::{privileges, query};
 
@@ -116,7 +116,7 @@ impl Definer<'_> {
 pub(crate) fn check_not_unreadable(catalog: &Catalog, name: &Ident) -> Result<(), SqlError> {
     let has_rows = |it: &&Unreadable| {
         let mut logs = connectors().into_iter().filter_map(Connector::log_directory);
-        it.is_materialized_view() || logs.any(|directory| it.sql.contains(directory))
+        it.is_materialized_view || logs.any(|directory| it.sql.contains(directory))
     };
     let mut named = catalog.unreadable().filter(|it| it.is_named(ObjectKind::Table, &name.value));
     let Some(Unreadable { name: known, reason, .. }) = named.find(has_rows) else { return Ok(()) };
@@ -167,10 +167,11 @@ fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
         return before == after;
     };
     let for_readers = |table: &TableDefinition| {
-        let (mut options, connector) = (table.plain_options(), table.implementation());
+        let (mut options, connector) = (table.options.clone(), table.implementation());
         options.retain(|key, _| !connector.is_some_and(|it| it.option_roles().is_for_writers(key)));
         let columns = table.columns.iter().map(|it| Column { comment: None, ..it.clone() });
         TableDefinition { options, columns: columns.collect(), comment: None, ..table.clone() }
+            .without_attributes()
     };
     before.view_id().is_some_and(|id| after.view_id() == Some(id))
         || for_readers(before) == for_readers(after)

@@ -1,15 +1,15 @@
 //! Describes the file that COPY writes as a table.
 
 use arrow::datatypes::Schema;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::format::Compression;
 use sqlparser::ast::Ident;
 
 use super::Definer;
 use super::from_query::column_for;
-use crate::catalog::TableDefinition;
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::session::Session;
 use crate::statement::{CreateMode, CreateTable, TableOption};
 
 /// The options of COPY, with the table options that they stand for.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
+use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
 use rainstorm_core::postgres::label::{Label, LabelledType};
@@ -12,10 +13,9 @@ use sqlparser::tokenizer::Span;
 
 use super::log::log_of;
 use super::{Definer, layer};
-use crate::catalog::{Relation, TableDefinition};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::parse::{INTERVAL, type_from_text};
-use crate::session::Session;
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
 };

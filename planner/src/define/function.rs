@@ -2,14 +2,14 @@
 
 use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_catalog::FunctionDefinition;
+use rainstorm_catalog::syntax::pin::Pin;
 use sqlparser::ast::{Expr, Spanned};
 
-use crate::catalog::FunctionDefinition;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
-use crate::parse::pin::Pin;
 use crate::resolve::resolve_returned;
-use crate::session::QueryContext;
 use crate::statement::CreateFunction;
 use crate::types::type_sql;
 

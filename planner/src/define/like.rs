@@ -1,14 +1,12 @@
 //! Copies the parts of a table that CREATE TABLE … LIKE includes.
 
-use std::collections::BTreeMap;
-
+use rainstorm_catalog::syntax::pin::{Pin, needs_no_pin};
+use rainstorm_catalog::{Attributes, Column, ColumnKind, TableDefinition, TableKind};
 use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::Ident;
 
-use crate::catalog::{Column, ColumnKind, TableDefinition, is_constraint};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::parse::pin::{Pin, needs_no_pin};
-use crate::session::QueryContext;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 
 /// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
@@ -19,17 +17,7 @@ pub(super) fn template(
     let name = create.name.value.clone();
     let (temporary, comment) = (create.mode.temporary, create.comment.clone());
     let Some(like) = &create.like else {
-        return Ok(TableDefinition {
-            name,
-            columns: Vec::new(),
-            watermark: None,
-            primary_key: Vec::new(),
-            partitioned_by: Vec::new(),
-            connector: String::new(),
-            options: BTreeMap::new(),
-            temporary,
-            comment,
-        });
+        return Ok(TableDefinition { name, temporary, comment, ..TableDefinition::default() });
     };
     let Some(table) = context.session.table(&like.value) else {
         let message = format!("there is no table '{}'", like.value);
@@ -44,8 +32,6 @@ pub(super) fn template(
     }
     let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
     if copy.name != table.name {
-        // An index has a name of its own.
-        copy.set_indexes(&[]);
         copy.detach();
     }
     check_conflicts(table, create)?;
@@ -97,7 +83,7 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
     });
     if excludes(LikeFeature::Constraints) {
         table.primary_key.clear();
-        table.set_checks(&std::collections::BTreeMap::new());
+        table.constraints.checks.clear();
     }
     if excludes(LikeFeature::Partitions) {
         table.partitioned_by.clear();
@@ -107,8 +93,17 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
     }
     if excludes(LikeFeature::Options) {
         table.connector.clear();
-        table.options.retain(|key, _| key == DIALECT || is_constraint(key));
+        let dialect = table.options.remove_entry(DIALECT);
+        forget_options(table);
+        table.options.extend(dialect);
     }
+}
+
+/// Removes from a copy the options of its original, and what has been recorded about those rows.
+pub(super) fn forget_options(table: &mut TableDefinition) {
+    table.options.clear();
+    table.attributes = Attributes::default();
+    table.kind = TableKind::Plain;
 }
 
 /// Returns whether a column of the statement replaces a copied column that has its name.

@@ -1,10 +1,10 @@
 //! The rules for a table that takes over the log of another definition, and so its stored rows.
 
 use arrow::datatypes::DataType;
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::connector::Connector;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{Column, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 
 /// Returns the path of a table's log, if its connector keeps one.
@@ -31,12 +31,14 @@ pub(super) fn check_reads_log(
         Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message)
             .with_help("to start without rows, DROP the table and CREATE it again"))
     };
-    if let Some(name) = earlier.dropped_columns().iter().find(|it| physical(table, it).is_some()) {
+    if let Some(name) =
+        earlier.attributes.dropped_columns.iter().find(|it| physical(table, it).is_some())
+    {
         return refuse(name, "be added again");
     }
     for stored in earlier.physical_columns() {
         match physical(table, &stored.name) {
-            None if table.dropped_columns().contains(&stored.name) => {}
+            None if table.attributes.dropped_columns.contains(&stored.name) => {}
             None => return refuse(&stored.name, "be removed or renamed"),
             Some(column) if !holds(&column.data_type, &stored.data_type) => {
                 let change = format!("change from {} to {}", stored.declared, column.declared);

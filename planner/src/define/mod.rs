@@ -25,15 +25,16 @@ pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;
 pub(crate) use self::log::log_of;
 pub(crate) use self::rename::Renaming;
-use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
+use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
+use rainstorm_functions::Registry;
+
+use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::parse::pin::Pin;
 use crate::passwords::Passwords;
 use crate::query;
 use crate::resolve::{is_built_in, resolve_query};
-use crate::session::{QueryContext, Session};
 use crate::statement::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
-use rainstorm_functions::Registry;
 
 /// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {
@@ -73,13 +74,13 @@ impl Definer<'_> {
         }
         let options: Vec<_> =
             create.options.iter().filter(|it| it.key == DIALECT).cloned().collect();
-        let own = self.session_of(session, Pin::of_options(&options)?);
+        let own = self.session_of(session, crate::parse::pin::pin_of_options(&options)?);
         let mut table = self.define_table(self.context(&own), create)?;
         let earlier = [Some(&create.name), create.like.as_ref()].into_iter().flatten();
         for earlier in earlier.filter(|_| self.checked).filter_map(|it| session.table(&it.value)) {
             log::check_reads_log(&table, earlier, create.name.span)?;
             if log::log_of(&table).is_some_and(|log| log::log_of(earlier) == Some(log)) {
-                table.set_dropped_columns(&earlier.dropped_columns());
+                table.attributes.dropped_columns = earlier.attributes.dropped_columns.clone();
             }
         }
         layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{
+    Catalog, Mention, Namespace, Relation, RelationKind, TABLE_OPTIONS, TableDefinition,
+    ViewDefinition, full_name,
+};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::{Definer, layer, relation_exists};
-use crate::catalog::{
-    Catalog, Mention, Namespace, Relation, RelationKind, TABLE_OPTIONS, TableDefinition,
-    ViewDefinition, full_name,
-};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::names::{Place, renamed_text};
 use crate::parse::parse_script_in;
-use crate::session::Session;
 use crate::statement::{CreateMode, Statement};
 
 /// The change of one name.
@@ -70,7 +70,13 @@ impl Renaming {
                 return Ok(Relation::View(Arc::new(ViewDefinition { name, ..self.view(view)? })));
             }
             RelationKind::MaterializedView(view) if view.record.relations.contains(&self.from) => {
-                let rewrite = |sql: &str| self.text(sql, view.is_postgres(), false);
+                let rewrite = |sql: &str| {
+                    self.text(
+                        sql,
+                        crate::settings::Settings::is_postgres_view(&view.record.settings),
+                        false,
+                    )
+                };
                 Arc::unwrap_or_clone(
                     view.with_renamed_input((&self.from, &self.to), rewrite)?.table,
                 )

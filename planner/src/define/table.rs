@@ -1,22 +1,22 @@
 //! Validates CREATE TABLE and builds its definition.
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use rainstorm_catalog::{CATALOG_NAME, CATALOG_TABLE, Column, ColumnKind, TableDefinition};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
+use super::like::forget_options;
 use super::like::{overwrites, template};
-use crate::catalog::{
-    CATALOG_NAME, CATALOG_TABLE, Column, ColumnKind, TableDefinition, is_constraint,
-};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
+use crate::hidden_options;
 use crate::infer;
 use crate::parse::INTERVAL;
 use crate::query::is_writable;
 use crate::resolve::resolve_expression;
-use crate::session::QueryContext;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 use crate::table_options::{absolute_url, check_options, is_path};
 use crate::types::type_sql;
@@ -38,7 +38,7 @@ impl Definer<'_> {
         if !create.primary_key.is_empty() {
             table.primary_key = physical_names(&table, &create.primary_key, &mut errors);
             if self.checked {
-                table.set_identifier_key(false);
+                table.attributes.has_identifier_key = false;
             }
         }
         if !create.partitioned_by.is_empty() {
@@ -107,7 +107,7 @@ impl Definer<'_> {
         let connector = create.options.iter().find(|option| option.key == "connector");
         if connector.is_some_and(|connector| connector.value != table.connector) {
             // The options that LIKE copied belong to another connector.
-            table.options.retain(|key, _| is_constraint(key));
+            forget_options(table);
         }
         for option in create.with_options() {
             if option.key == "connector" {
@@ -118,6 +118,9 @@ impl Definer<'_> {
         }
         if self.checked {
             add_catalog_options(context, table, create)?;
+        } else {
+            let invalid = |why| SqlError::at(SqlErrorCode::InvalidStatement, create.name.span, why);
+            hidden_options::decode(table).map_err(invalid)?;
         }
         // Which options are paths depends on the connector and its formats.
         for option in &create.options {

@@ -18,11 +18,11 @@ use sqlparser::parser::Parser;
 use super::{LITERALS, collected, locate, of_literals};
 use crate::analyzer::analyze;
 use crate::bind::bind_query;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::execution::Engine;
 use crate::parse::{RainstormDialect, cast};
 use crate::resolve::constraint;
-use crate::session::QueryContext;
 use crate::visit::{change_expressions, visit, visit_expressions};
 
 /// The maximum number of expressions to try. Each is bound separately, and queries can be long.

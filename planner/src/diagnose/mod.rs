@@ -14,8 +14,8 @@ use sqlparser::tokenizer::Span;
 use self::translations::Place;
 use self::words::Diagnosis;
 use crate::check::over_limit::OverLimit;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrors, ViewError, span_from};
-use crate::session::QueryContext;
 
 /// Converts an error. Errors without a position get `fallback`.
 pub(crate) fn from_datafusion(error: &DataFusionError, fallback: Span) -> SqlErrors {

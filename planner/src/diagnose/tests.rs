@@ -8,9 +8,9 @@ use rainstorm_core::wording::has_jargon;
 
 use super::translations;
 use crate::Planner;
+use crate::context::Session;
 use crate::error::SqlError;
-use crate::script::Script;
-use crate::session::Session;
+use crate::steps::Script;
 
 /// Unbounded streams `l` and `r`, a bounded table `p`, and a sink table.
 const TABLES: &str = "
@@ -33,8 +33,8 @@ fn complaints(sql: &str) -> String {
     };
     let planner = Planner::new(&clock);
     let mut session = Session::default();
-    planner.plan(&mut session, &script(TABLES)).expect("plans");
-    match planner.plan(&mut session, &script(sql)) {
+    planner.plan_steps(&mut session, &script(TABLES)).expect("plans");
+    match planner.plan_steps(&mut session, &script(sql)) {
         Ok(_) => format!("{sql}\nplanned\n"),
         Err(errors) => errors.0.iter().map(|error| drawn(sql, error)).collect(),
     }

@@ -20,8 +20,8 @@ use super::outcome::Outcome;
 use super::wording::{self, Site};
 use super::{Difference, Place};
 use crate::bind::Probes;
+use crate::context::{QueryContext, Session};
 use crate::parse::is_instant_literal;
-use crate::session::{QueryContext, Session};
 use crate::visit::visit_mut;
 
 /// The starts of the names of calls whose arguments are not plain values.

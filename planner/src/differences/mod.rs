@@ -21,8 +21,8 @@ use sqlparser::tokenizer::Span;
 
 use self::expressions::{Comparison, attach_probes};
 use crate::bind::{Probes, probe_expression, probe_query};
+use crate::context::QueryContext;
 use crate::resolve::{resolve_expression, resolve_query};
-use crate::session::QueryContext;
 use crate::statement::{ColumnClauseKind, CreateTable, Statement};
 
 /// A place where the dialects differ.

@@ -13,11 +13,11 @@ use sqlparser::ast::Expr as SqlExpr;
 use crate::analyzer::analyze;
 use crate::bind::bind_expression;
 use crate::check::constants::constant_value;
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion_in;
 use crate::error::SqlErrors;
 use crate::execution::Engine;
 use crate::resolve::resolve_expression;
-use crate::session::QueryContext;
 use crate::walk::parts_of;
 
 /// What an expression means in a dialect.

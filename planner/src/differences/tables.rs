@@ -5,14 +5,14 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, Window, WindowFrameUnits, WindowFunctionDefinition,
 };
+use rainstorm_catalog::{CatalogTable, Column, TableDefinition};
 use rainstorm_functions::sql_name;
 use sqlparser::tokenizer::Span;
 
 use super::wording::contrast;
 use super::{Difference, Place};
-use crate::catalog::{CatalogTable, Column, TableDefinition};
+use crate::context::QueryContext;
 use crate::error::span_from;
-use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::stream::{TimeColumn, time_of, unaliased};
 

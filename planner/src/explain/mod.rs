@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
+use rainstorm_catalog::{CatalogTable, has_upserts};
 use rainstorm_core::connector::ErrorPolicy;
 use rainstorm_core::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
@@ -13,7 +14,6 @@ use rainstorm_core::graph::{
 use rainstorm_core::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
-use crate::catalog::{CatalogTable, has_upserts};
 use crate::coerce::arithmetic::restore_operators;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;

@@ -11,9 +11,9 @@ use rainstorm_core::time::{ClockRef, SimulatedClock};
 
 use super::{graph_text, written};
 use crate::Planner;
+use crate::context::Session;
 use crate::error::SqlErrors;
-use crate::script::{Script, Step};
-use crate::session::Session;
+use crate::steps::{Script, Step};
 
 const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 
@@ -23,7 +23,7 @@ fn plan(text: &str, parallelism: usize) -> Result<Vec<Step>, SqlErrors> {
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let text = format!("SET 'parallelism.default' = '{parallelism}';\n{text}");
     let script = Script { text, base_directory: "/base".to_owned(), variables: variables.into() };
-    Planner::new(&clock).plan(&mut Session::default(), &script)
+    Planner::new(&clock).plan_steps(&mut Session::default(), &script)
 }
 
 fn graphs(steps: &[Step]) -> String {

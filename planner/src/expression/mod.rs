@@ -1,19 +1,17 @@
 //! Type-checks and prints standalone expressions: computed columns, watermarks and function bodies.
 
-mod print;
-
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr as BoundExpr;
+pub(crate) use rainstorm_catalog::syntax::print::expression_sql;
 use sqlparser::ast::{Expr, Spanned};
 
-pub(crate) use self::print::expression_sql;
 use crate::analyzer::analyze_expression;
 use crate::bind::bind_expression;
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::session::QueryContext;
 
 /// Returns the type and nullability that a query would give to an expression over `schema`.
 ///

@@ -11,9 +11,9 @@ use rainstorm_core::time::{ClockRef, SimulatedClock};
 use rainstorm_functions::registry;
 
 use super::*;
+use crate::context::Session;
 use crate::parse::parse_script;
 use crate::resolve::resolve_expression;
-use crate::session::Session;
 use crate::statement::Statement;
 
 /// One row: a BIGINT, a STRING, a TIMESTAMP(3) of 2024-02-09 17:05:03.007, and a null STRING.

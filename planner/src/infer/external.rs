@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{CATALOG_TABLE, TableDefinition};
 use rainstorm_core::connector::data_identity;
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::inference::{CONNECTOR, PRIMARY_KEY};
 use sqlparser::ast::Ident;
 
 use super::{add_found, scope};
-use crate::catalog::{CATALOG_TABLE, TableDefinition};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrors};
-use crate::session::Session;
 use crate::statement::TableOption;
 
 /// Returns the table that `catalog.database.table` stands for. The caller checks the user's rights.

@@ -27,10 +27,11 @@ pub(crate) use self::scope::{
     take_external,
 };
 pub(crate) use self::view::with_absolute_paths;
-use crate::catalog::{Column, ColumnKind, TableDefinition};
+use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
+
+use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::type_from_text;
-use crate::session::{QueryContext, Session};
 use crate::statement::TableOption;
 use crate::table_options::{absolute_url, check_options, is_relative};
 
@@ -83,7 +84,7 @@ pub(crate) fn file_table(
         connector: DEFAULT_CONNECTOR.to_owned(),
         options: BTreeMap::from([(PATH.to_owned(), url)]),
         temporary: true,
-        comment: None,
+        ..TableDefinition::default()
     };
     if context.semantics().dialect == Dialect::Flink {
         table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned());
@@ -162,7 +163,8 @@ pub(crate) fn add_described_columns(
     }
     let found = scope::infer(&request).or_else(|error| external::as_written(table).ok_or(error));
     add_found(table, found.map_err(|error| error.or_at(span))?, span)?;
-    table.set_identifier_key(table.table_catalog().is_some() && !table.primary_key.is_empty());
+    table.attributes.has_identifier_key =
+        table.table_catalog().is_some() && !table.primary_key.is_empty();
     Ok(())
 }
 

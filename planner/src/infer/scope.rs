@@ -9,12 +9,12 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::check_cancelled;
 

@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Query, VisitorMut};
 use sqlparser::tokenizer::{Location, Span};
 
+use crate::context::Session;
 use crate::hint;
 use crate::parse::{Source, parse_script};
-use crate::session::Session;
 use crate::statement::{CreateView, Statement};
 use crate::table_options::{absolute_url, is_relative};
 use crate::types::text_sql;

@@ -20,8 +20,10 @@ pub(crate) use self::fields::{leaf, narrowed};
 pub(crate) use self::lineage::{Lineage, Measure};
 pub(crate) use self::names::{free_name, internal_name};
 pub(crate) use self::timestamp_digits::TimestampDigits;
-use crate::catalog::TableDefinition;
+use rainstorm_catalog::TableDefinition;
+
 use crate::error::{SqlError, SqlErrorCode, fail};
+use crate::metadata_columns::MetadataColumns as _;
 use crate::types::declared_length;
 
 /// The alias of a view below which no predicate moves that can fail.
@@ -114,7 +116,7 @@ pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
 /// Returns the options for reading a table, with its request and with those that follow from declared
 /// column lengths.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
-    let mut options = table.plain_options();
+    let mut options = table.options.clone();
     ScanRequest::update(&mut options, |scan| {
         scan.data_identity = connector::data_identity(&table.connector, &table.options);
         if table.emits_changes() {

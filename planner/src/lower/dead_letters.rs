@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
+use rainstorm_catalog::TableDefinition;
+use rainstorm_catalog::sink_of;
 use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use rainstorm_core::graph::{
     JobGraph, OperatorSpec, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage,
@@ -13,8 +15,6 @@ use rainstorm_core::{OperatorId, StageId};
 use sqlparser::tokenizer::Span;
 
 use super::expr::physical;
-use super::node::sink::sink_of;
-use crate::catalog::TableDefinition;
 use crate::error::{fail, unsupported};
 use crate::rejects::{Check, Rejects};
 

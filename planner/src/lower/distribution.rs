@@ -153,8 +153,8 @@ mod tests {
 
     use super::*;
     use crate::Planner;
-    use crate::script::{Script, Step};
-    use crate::session::Session;
+    use crate::context::Session;
+    use crate::steps::{Script, Step};
 
     fn graph(sql: &str) -> JobGraph {
         let clock: ClockRef = Arc::new(SimulatedClock::new(0));
@@ -164,7 +164,7 @@ mod tests {
              SET 'parallelism.default' = '3'; {sql};"
         );
         let script = Script { text, base_directory: "/".into(), ..Script::default() };
-        let steps = Planner::new(&clock).plan(&mut Session::default(), &script);
+        let steps = Planner::new(&clock).plan_steps(&mut Session::default(), &script);
         let jobs = steps.expect("plans").into_iter().filter_map(|step| match step {
             Step::Job(job) => Some(job.graph),
             _ => None,

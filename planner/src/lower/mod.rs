@@ -31,7 +31,7 @@ pub(crate) use self::dead_letters::add_checks;
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
 use self::node::shared_source::SharedSource;
-pub(crate) use self::node::sink::{results_for, results_of, stored_sink_of};
+pub(crate) use self::node::sink::{results_for, results_of};
 use self::relation::{Layout, PendingWindow, Relation, Slot, field_of};
 use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};

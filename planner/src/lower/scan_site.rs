@@ -11,10 +11,10 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use rainstorm_catalog::CatalogTable;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::reads_same_rows;
 
-use crate::catalog::CatalogTable;
-use crate::catalog::TableDefinition;
 use crate::inspect::{Measure, enforces, leaf};
 use crate::rewrite::Inlined;
 use crate::stream::{

@@ -16,10 +16,10 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Projection, ident};
+use rainstorm_catalog::CatalogTable;
 use rainstorm_functions::Registry;
 use rainstorm_functions::postgres::{JSONB_KEY, JSONB_TRIMMED};
 
-use crate::catalog::CatalogTable;
 use crate::execution::Engine;
 use crate::inspect::{describe, internal_name};
 use crate::stream::unaliased;

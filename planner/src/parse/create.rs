@@ -5,7 +5,6 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token};
 
 use super::StatementParser;
-use super::pin::Pin;
 use crate::error::SqlError;
 use crate::statement::{CreateMode, CreateView, Statement};
 
@@ -79,7 +78,7 @@ impl StatementParser<'_> {
         let start = self.parser.peek_token_ref().span.start;
         let mut query = self.parser.parse_query()?;
         if let Some(options) = options {
-            Pin::of_options(&options)?.attach(&mut query);
+            crate::parse::pin::pin_of_options(&options)?.attach(&mut query);
         }
         let query_sql = self.source.slice(Span::new(start, self.end)).to_owned();
         Ok(Statement::CreateView(CreateView { name, mode, columns, query, query_sql, comment }))

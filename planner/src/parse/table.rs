@@ -311,7 +311,7 @@ impl StatementParser<'_> {
             };
             from = Some(text);
         }
-        Ok(Some(Metadata { from, is_virtual: self.accept("VIRTUAL") }))
+        Ok(Some(Metadata::new(from, self.accept("VIRTUAL"))))
     }
 
     pub(super) fn parse_names_in_parentheses(&mut self) -> Result<Vec<Ident>, SqlError> {

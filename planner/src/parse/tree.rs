@@ -1,31 +1,12 @@
 //! Constructors for nodes of sqlparser's syntax tree.
 
+pub(crate) use rainstorm_catalog::syntax::call;
 use sqlparser::ast::{
-    CastKind, DataType as SqlType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, Interval, ObjectName, Value,
+    CastKind, DataType as SqlType, DateTimeField, Expr, Ident, Interval, ObjectName, Value,
 };
 use sqlparser::tokenizer::Span;
 
 use crate::types::type_sql;
-
-/// Builds a function call.
-pub(crate) fn call(name: &str, arguments: Vec<Expr>, span: Span) -> Expr {
-    let args = arguments.into_iter().map(|expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)));
-    Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::with_span(span, name)]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList {
-            duplicate_treatment: None,
-            args: args.collect(),
-            clauses: Vec::new(),
-        }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    })
-}
 
 /// Builds a CAST.
 pub(crate) fn cast(expr: Expr, data_type: SqlType) -> Expr {

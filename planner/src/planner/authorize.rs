@@ -6,10 +6,10 @@ use super::ScriptPlanner;
 use super::prepared::is_named;
 use super::writes::is_write;
 use crate::access::{self, Rights, record_owners};
+use crate::context::SearchPath;
+use crate::context::Session;
 use crate::error::SqlErrors;
 use crate::privileges::{self, Holder};
-use crate::session::SearchPath;
-use crate::session::Session;
 use crate::statement::{ParsedStatement, Statement};
 use crate::user::{Role, SUBMITTER, User};
 

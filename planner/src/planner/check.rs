@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{Planner, ScriptPlanner, advice};
+use crate::context::Session;
 use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
@@ -13,18 +14,13 @@ use crate::parse::names::Qualified;
 use crate::parse::{self, ParseAttempt, Template};
 use crate::passwords::Passwords;
 use crate::query;
-use crate::script::{JobPlan, Script, Step};
-use crate::session::Session;
 use crate::settings::TimelineUse;
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
+use crate::steps::{JobPlan, Script, Step};
 
 impl Planner {
-    /// Returns the errors and warnings of a script, in source order.
-    ///
-    /// Unlike [`plan`](Self::plan), it continues after an invalid statement, and it also reports
-    /// where the two dialects differ.
-    #[must_use]
-    pub fn check(&self, session: &Session, script: &Script) -> Vec<Finding> {
+    /// Does the work of [`check`](Self::check), with the planner's own types.
+    pub(crate) fn findings(&self, session: &Session, script: &Script) -> Vec<Finding> {
         let template = match Template::new(&script.text, &script.variables) {
             Ok(template) => template,
             Err(errors) => return errors.0.into_iter().map(Finding::from).collect(),

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Catalog, Relation, TableDefinition};
+use crate::context::Session;
 use crate::define::{self, chosen_directory, log_of};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::script::{Purge, Step};
-use crate::session::Session;
 use crate::statement::{CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand};
+use crate::steps::{Purge, Step};
 
 impl ScriptPlanner<'_> {
     /// Plans DROP TABLE … PURGE. The earlier statements of the script may still read the table.

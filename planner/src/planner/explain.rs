@@ -1,14 +1,14 @@
 //! Plans the statements that describe a table or another statement.
 
+use rainstorm_catalog::Relation;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::Relation;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::resolve::resolve_query;
-use crate::script::{Step, TimedStep};
 use crate::statement::{NameFilter, ParsedStatement, Statement, TableCommand};
+use crate::steps::{Step, TimedStep};
 use crate::{query, show};
 
 impl ScriptPlanner<'_> {

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_catalog::{Column, ExternalCatalog, Namespace, TableDefinition};
 use rainstorm_core::connector::{OptionSubject, connectors, named};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::has_dependent;
-use crate::catalog::{Column, ExternalCatalog, Namespace, TableDefinition};
+use crate::context::Session;
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::passwords::Passwords;
 use crate::query::BoundInsert;
 use crate::resolve::resolve_result;
-use crate::script::{PipelineStep, Step};
-use crate::session::Session;
 use crate::show::text_rows;
 use crate::statement::{CreateMode, CreateTable, ExternalCommand, Insert, TableOption};
+use crate::steps::{PipelineStep, Step};
 use crate::table_options::{absolute_url, check_unmasked};
 use crate::types::{identifier_sql, text_sql};
 use crate::{infer, query};
@@ -271,7 +271,7 @@ impl ScriptPlanner<'_> {
         table: Arc<TableDefinition>,
         create: &CreateTable,
     ) -> Result<(), SqlErrors> {
-        if table.columns.iter().any(Column::is_computed) || !table.defaults().is_empty() {
+        if table.columns.iter().any(Column::is_computed) || !table.constraints.defaults.is_empty() {
             return Err(not_external("a computed column or a DEFAULT", create.name.span).into());
         }
         if table.comment.is_some() || table.columns.iter().any(|column| column.comment.is_some()) {

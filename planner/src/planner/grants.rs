@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{DefaultGrants, EVERYONE, Grants, Namespace};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::access::CURRENT_USER;
-use crate::catalog::{DefaultGrants, EVERYONE, Grants, Namespace};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::privileges::{Holder, roles_of};
-use crate::script::Step;
 use crate::statement::{Grant, Granted, Object};
+use crate::steps::Step;
 use crate::user::{Role, User, UserCommand, name_of};
 
 /// The name under which PostgreSQL's catalog shows the admins as an owner.

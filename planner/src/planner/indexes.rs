@@ -4,16 +4,16 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{Catalog, Index, Namespace, Relation, TableDefinition};
 use rainstorm_functions::holds_floats;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::catalog::{Catalog, Index, Namespace, Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::INTERVAL;
 use crate::privileges::is_visible;
-use crate::script::Step;
 use crate::statement::IndexCommand;
+use crate::steps::Step;
 use crate::{define, show};
 
 impl ScriptPlanner<'_> {
@@ -38,7 +38,7 @@ impl ScriptPlanner<'_> {
     ) -> Result<String, SqlErrors> {
         let table = self.indexable(relation)?;
         let columns = indexed_columns(&table, columns)?;
-        let mut indexes = table.indexes();
+        let mut indexes = table.attributes.indexes.clone();
         let schema = self.schema_of(&table);
         let beside = self.own_indexes().filter(|(other, _)| self.schema_of(other) == schema);
         let taken: Vec<_> = beside.map(|(_, index)| index.name).collect();
@@ -112,7 +112,7 @@ impl ScriptPlanner<'_> {
             let error = SqlError::at(SqlErrorCode::UnknownTable, name.span, message);
             return Err(error.with_suggestion(suggest(&name.value, known)).into());
         };
-        let mut indexes = table.indexes();
+        let mut indexes = table.attributes.indexes.clone();
         indexes.retain(|index| index != dropped);
         self.replace_indexes(table, &indexes);
         Ok(format!("index {} dropped", name.value))
@@ -129,7 +129,7 @@ impl ScriptPlanner<'_> {
 
     fn replace_indexes(&mut self, table: &TableDefinition, indexes: &[Index]) {
         let (mut table, session) = (table.clone(), &mut self.session);
-        table.set_indexes(indexes);
+        table.attributes.indexes = indexes.to_vec();
         let layer = if table.temporary { &mut session.temporary } else { &mut session.catalog };
         layer.put_relation(Relation::Table(Arc::new(table)));
     }
@@ -153,7 +153,9 @@ fn indexes_of(catalog: &Catalog) -> impl Iterator<Item = (Arc<TableDefinition>, 
         Relation::Table(table) => Some(table),
         Relation::View(_) => None,
     });
-    tables.flat_map(|table| table.indexes().into_iter().map(|index| (Arc::clone(table), index)))
+    tables.flat_map(|table| {
+        table.attributes.indexes.clone().into_iter().map(|index| (Arc::clone(table), index))
+    })
 }
 
 /// Returns the declared names of the columns of a new index.

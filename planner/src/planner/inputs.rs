@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::physical_expr::utils::collect_columns;
+use rainstorm_catalog::{
+    Catalog, MaterializedView, Namespace, ROW_ID, Relation, TableDefinition, ViewDefinition,
+};
 use rainstorm_core::graph::{JobGraph, Node};
 use sqlparser::tokenizer::Span;
 
 use super::{Planner, ScriptPlanner};
-use crate::catalog::{
-    Catalog, MaterializedView, Namespace, ROW_ID, Relation, TableDefinition, ViewDefinition,
-};
+use crate::context::{QueryContext, Session};
 use crate::define::Dependency;
 use crate::error::{SqlError, SqlErrorCode};
-use crate::session::{QueryContext, Session};
 use crate::settings::TimelineUse;
 use crate::statement::Statement;
 use crate::types::identifier_sql;

@@ -1,15 +1,15 @@
 //! Plans SHOW. A user who is not an admin sees only its own roles and the grants that concern it.
 
+use rainstorm_catalog::{Access, DefaultGrants, Namespace, PUBLIC, Privilege};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::catalog::{Access, DefaultGrants, Namespace, PUBLIC, Privilege};
 use crate::error::SqlErrors;
 use crate::passwords::Passwords;
 use crate::privileges::Holder;
-use crate::script::Step;
 use crate::show::{self, text_rows};
 use crate::statement::{Listing, Show};
+use crate::steps::Step;
 use crate::types::identifier_sql;
 use crate::user::{Role, name_of};
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_catalog::{MaterializedView, Relation, RelationKind, TableDefinition};
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
 use rainstorm_core::wording::describe_ms;
@@ -11,16 +12,15 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{MaterializedView, Relation, RelationKind, TableDefinition};
+use crate::context::Session;
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
-use crate::script::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
-use crate::session::Session;
 use crate::settings::{Settings, TimelineUse};
 use crate::statement::{
     CreateView, Drop, ObjectKind, Subscribe, TableName, ViewAlteration, ViewCommand,
 };
+use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
 use crate::{parse, show};
 
 pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
@@ -116,7 +116,7 @@ impl ScriptPlanner<'_> {
             let now = self.session.catalog.exact_table(&stored.name);
             let Some(now) = now.filter(|now| now.view_id() == Some(&id)) else { continue };
             let mut table = Arc::unwrap_or_clone(stored);
-            table.set_indexes(&now.indexes());
+            table.attributes.indexes = now.attributes.indexes.clone();
             self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
         }
     }

@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::ClockRef;
 use rainstorm_functions::{Registry, registry};
@@ -37,7 +38,7 @@ use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use crate::bind::RowOrder;
-use crate::catalog::{Catalog, Relation, TableDefinition};
+use crate::context::{QueryContext, Session};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::names::Qualified;
@@ -46,12 +47,11 @@ use crate::passwords::Passwords;
 use crate::privileges::{Accounts, Needs};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_result;
-use crate::script::{PipelineStep, RUN_ID, Script, Step, TimedStep};
-use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::statement::{
     DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
 };
+use crate::steps::{PipelineStep, RUN_ID, Script, Step, TimedStep};
 use crate::stored::StoredCatalog;
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
@@ -60,6 +60,8 @@ use crate::{stored, transaction};
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
 /// RESET.
 const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+pub use self::sources::table_of_generation;
 
 /// Plans SQL scripts. The [crate documentation](crate) has an example.
 #[derive(Debug, Clone)]
@@ -97,24 +99,20 @@ impl Planner {
         parse::is_complete(text)
     }
 
-    /// Plans a whole script, and applies its definitions and settings to the session.
-    ///
-    /// # Errors
-    /// All syntax errors of the script, or else all errors of its first invalid statement. The
-    /// session is then unchanged.
-    pub fn plan(&self, session: &mut Session, script: &Script) -> Result<Vec<Step>, SqlErrors> {
-        let steps = self.plan_cancellable(session, script, &Arc::default(), &|_| {})?;
+    /// Plans a script that cannot be cancelled.
+    #[cfg(test)]
+    pub(crate) fn plan_steps(
+        &self,
+        session: &mut Session,
+        script: &Script,
+    ) -> Result<Vec<Step>, SqlErrors> {
+        let steps = self.plan_script(session, script, &Arc::default(), &|_| {})?;
         Ok(steps.into_iter().map(|timed| timed.step).collect())
     }
 
-    /// Plans a script as [`plan`](Self::plan) does, and fails soon after `cancelled` is set.
-    ///
-    /// The planner has no timer. It calls `begin` before each statement with the time that the
-    /// statement may take, and the caller sets `cancelled` if that passes before the next call.
-    ///
-    /// # Errors
-    /// As [`plan`](Self::plan), or one with the code [`SqlErrorCode::Cancelled`].
-    pub fn plan_cancellable(
+    /// Does the work of [`plan_cancellable`](Self::plan_cancellable), with the planner's own types.
+    #[doc(hidden)]
+    pub fn plan_script(
         &self,
         session: &mut Session,
         script: &Script,
@@ -163,14 +161,10 @@ impl Planner {
         Ok(steps)
     }
 
-    /// Loads a catalog from the output of [`Catalog::to_document`] or [`Catalog::to_script`]. A
-    /// definition that is no longer valid does not prevent the others from loading: see
-    /// [`Catalog::unreadable`].
-    ///
-    /// # Errors
-    /// If the text has a newer format, or is damaged outside its definitions.
-    pub fn catalog(&self, script: &str) -> Result<Catalog, SqlErrors> {
-        stored::catalog(&self.functions, script)
+    /// Loads the definitions of a job.
+    #[doc(hidden)]
+    pub fn definitions(&self, text: &str) -> Result<Catalog, SqlErrors> {
+        stored::definitions(&self.functions, text)
     }
 
     /// Loads a catalog from its head and from the texts of [its pages](StoredCatalog::pages_of).
@@ -186,12 +180,9 @@ impl Planner {
         StoredCatalog::load(&self.functions, head, pages)
     }
 
-    /// Restores the temporary objects of a session from their [`Catalog::to_script`]. Also returns an
-    /// error message for each object that cannot be restored.
-    ///
-    /// # Errors
-    /// If the script cannot be parsed.
-    pub fn temporary_objects(&self, script: &str) -> Result<(Catalog, Vec<String>), SqlErrors> {
+    /// Does the work of [`temporary_objects`](Self::temporary_objects), with the planner's own types.
+    #[doc(hidden)]
+    pub fn restore_temporary(&self, script: &str) -> Result<(Catalog, Vec<String>), SqlErrors> {
         let mut run = ScriptPlanner::new(self, Session::default(), "/");
         let mut lost = Vec::new();
         for parsed in parse::parse_script(script)? {

@@ -1,23 +1,23 @@
 //! Prepares a table without a key for its first UPDATE or DELETE.
 //!
 //! Its views were planned for insertions only. They and their dependents get new builds, often with
-//! another [layout](crate::catalog::Layout). The catalog asks for those builds at once, but the script
+//! another [layout](rainstorm_catalog::Layout). The catalog asks for those builds at once, but the script
 //! waits for them only after the change, which may remove the row on which a view fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rainstorm_catalog::{
+    Catalog, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
+};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::view_step;
-use crate::catalog::{
-    Catalog, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
-};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::script::{Step, ViewAction, ViewStep};
-use crate::session::Session;
 use crate::settings::TimelineUse;
+use crate::steps::{Step, ViewAction, ViewStep};
 
 /// A build that a statement has made necessary.
 pub(super) struct Rebuild {
@@ -62,7 +62,7 @@ impl ScriptPlanner<'_> {
             self.rebuilds.push(Rebuild { view: stored, build, is_suspended });
         }
         let mut table = TableDefinition::clone(table);
-        table.set_mutable(true);
+        table.attributes.is_mutable = true;
         Ok(Arc::new(table))
     }
 
@@ -114,7 +114,7 @@ impl ScriptPlanner<'_> {
         }
         let stored = stored.with_layout(layout, first);
         let mut newest = stored.serving(first.max(view.record.build));
-        Arc::make_mut(&mut newest.table).set_indexes(&view.table.indexes());
+        Arc::make_mut(&mut newest.table).attributes.indexes = view.table.attributes.indexes.clone();
         self.job_of(rebuilt, &newest)?;
         rebuilt.catalog.put_relation(Relation::Table(Arc::clone(&newest.table)));
         if unbuilt.is_some() {
@@ -151,7 +151,7 @@ fn mark_mutable(catalog: &mut Catalog, table: &TableDefinition) -> Vec<String> {
     });
     let tables: Vec<_> = tables.collect();
     let mark = |mut table: TableDefinition| {
-        table.set_mutable(true);
+        table.attributes.is_mutable = true;
         let name = table.name.clone();
         catalog.put_relation(Relation::Table(Arc::new(table)));
         name

@@ -6,32 +6,23 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
+use rainstorm_catalog::Column;
 use rainstorm_functions::any_function;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};
 use crate::bind::bind_query;
-use crate::catalog::Column;
+use crate::context::{QueryContext, Session};
 use crate::parse::names::Qualified;
 use crate::resolve::{labelled_field, resolve_with_parameters};
-use crate::script::Script;
-use crate::session::{QueryContext, Session};
 use crate::statement::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
+use crate::steps::Script;
 use crate::visit::change_expressions;
 use crate::{parse, query};
 
 type Types = BTreeMap<usize, Field>;
 
 impl Planner {
-    /// Returns the types of the parameters of a query or a write, by their numbers. A parameter
-    /// is left out if nothing determines its type, or if the statement is invalid: planning it with
-    /// values reports that.
-    #[must_use]
-    pub fn parameter_types(&self, session: Session, script: &Script) -> BTreeMap<usize, DataType> {
-        let fields = self.parameter_fields(session, script).into_iter();
-        fields.map(|(number, field)| (number, field.data_type().clone())).collect()
-    }
-
     /// Like [`parameter_types`](Self::parameter_types). The fields have the labels of UUID and JSON.
     #[doc(hidden)]
     #[must_use]

@@ -3,17 +3,17 @@
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::query::is_writable;
-use crate::script::Step;
 use crate::settings::ReadSettings;
 use crate::statement::{Statement, TableCommand, Verb};
+use crate::steps::Step;
 
 impl ScriptPlanner<'_> {
     /// Plans a statement whose query reads all relations at an earlier timestamp.

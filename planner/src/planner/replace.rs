@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_catalog::{
+    Catalog, Column, Draft, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
+};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{Planner, ScriptPlanner};
-use crate::catalog::{
-    Catalog, Column, Draft, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
-};
 use crate::define;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::script::{PipelineStep, Step};
 use crate::settings::{Settings, TimelineUse};
 use crate::show;
 use crate::statement::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
+use crate::steps::{PipelineStep, Step};
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)
@@ -306,7 +306,7 @@ impl ScriptPlanner<'_> {
                 .exact_table(&stored.name)
                 .filter(|it| it.view_id() == Some(&id));
             let mut table = TableDefinition::clone(&stored);
-            table.set_indexes(&[]);
+            table.attributes.indexes.clear();
             table.comment = now.and_then(|now| now.comment.clone());
             if now.is_none_or(|now| table.inherit_from(now).is_err()) {
                 let message = format!(

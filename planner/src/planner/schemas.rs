@@ -1,16 +1,16 @@
 //! Plans the statements about schemas, and those that rename or move a table or view.
 
+use rainstorm_catalog::{Namespace, PUBLIC, Relation, SYSTEM_SCHEMAS};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Namespace, PUBLIC, Relation, SYSTEM_SCHEMAS};
+use crate::context::no_schema;
 use crate::define::{self, Renaming};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::script::Step;
-use crate::session::no_schema;
 use crate::settings::SEARCH_PATH;
 use crate::statement::{CatalogCommand, Destination, Statement, TableName};
+use crate::steps::Step;
 use crate::user::User;
 
 fn invalid(name: &Ident, message: String) -> SqlError {

@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_catalog::{
+    CATALOG_TABLE, Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget,
+    TableDefinition,
+};
 use rainstorm_core::connector::{SINK_DEAD_LETTER_TABLE, named};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::catalog::{
-    CATALOG_TABLE, Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget,
-    TableDefinition,
-};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::privileges::is_visible;
-use crate::script::{JobPlan, PipelineStep, Step, ViewAction};
 use crate::settings::{Settings, TimelineUse};
 use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
     TableOption,
 };
+use crate::steps::{JobPlan, PipelineStep, Step, ViewAction};
 use crate::types::identifier_sql;
 use crate::{define, parse};
 
@@ -112,12 +112,17 @@ impl ScriptPlanner<'_> {
         Err(first_error.unwrap_or(SqlErrors(Vec::new())))
     }
 
+    /// Returns the exact name of the relation whose rows a sink gets.
+    fn input_name(&self, create: &CreateSink) -> Result<String, SqlErrors> {
+        Ok(match self.session.external_table(&create.from.value) {
+            Some((_, table)) => table.name,
+            None => self.relation(&create.from)?.name().to_owned(),
+        })
+    }
+
     /// Defines the view that has the rows of a sink's relation.
     fn view_of_rows(&self, create: &CreateSink) -> Result<MaterializedView, SqlErrors> {
-        let from = match self.session.external_table(&create.from.value) {
-            Some((_, table)) => identifier_sql(&table.name),
-            None => identifier_sql(self.relation(&create.from)?.name()),
-        };
+        let from = identifier_sql(&self.input_name(create)?);
         let options = create.options.iter().map(|it| (it.key.clone(), it.value.clone()));
         let options: BTreeMap<_, _> = options.collect();
         let interval = options.get("connector").and_then(|name| commit_interval(name, &options));
@@ -159,7 +164,7 @@ impl ScriptPlanner<'_> {
         key: &[String],
     ) -> Result<SinkTarget, SqlErrors> {
         let ident = |name: &String| Ident::with_span(create.name.span, name);
-        let column = |column: &crate::catalog::Column| {
+        let column = |column: &rainstorm_catalog::Column| {
             let (data_type, declared) = (column.data_type.clone(), column.declared.clone());
             let kind = ColumnClauseKind::Physical { data_type, declared, nullable: true };
             ColumnClause { name: ident(&column.name), kind, comment: None }
@@ -194,10 +199,10 @@ impl ScriptPlanner<'_> {
         };
         let is_key_required = table.table_catalog().is_some()
             && (!create.key.is_empty() || key.iter().all(is_required));
-        let (mut options, TableDefinition { connector, primary_key: key, .. }) =
-            (table.plain_options(), table);
+        let TableDefinition { connector, mut options, primary_key: key, .. } = table;
+        let input = self.input_name(create)?;
         options.remove(COMMIT_INTERVAL);
-        Ok(SinkTarget { connector, options, key, is_key_required, ..SinkTarget::default() })
+        Ok(SinkTarget { input, connector, options, key, is_key_required, ..SinkTarget::default() })
     }
 
     /// Warns of the sinks that skip the new columns of a table or view, or replace their rows for them.
@@ -278,7 +283,7 @@ fn continued(old: &MaterializedView, new: &MaterializedView) -> Option<Materiali
     let [letters, wanted_letters] =
         [&target, &wanted].map(|it| it.options.get(SINK_DEAD_LETTER_TABLE.key));
     let loses_letters = letters.is_some() && letters != wanted_letters;
-    if old.query != new.query || identity(&target) != identity(&wanted) || loses_letters {
+    if target.input != wanted.input || identity(&target) != identity(&wanted) || loses_letters {
         return None;
     }
     let mut table = TableDefinition::clone(&old.table);

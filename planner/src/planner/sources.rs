@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::ids::unique_id;
+use rainstorm_catalog::{GenerationId, Mirror, Relation, SharedSource, TableDefinition};
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use rainstorm_core::connector::{ConnectorContext, named};
 use rainstorm_core::option::OptionSubject;
@@ -12,12 +13,11 @@ use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::has_dependent;
-use crate::catalog::{GenerationId, Mirror, Relation, SharedSource, TableDefinition};
 use crate::define::Dependency;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::passwords::Passwords;
-use crate::script::{PipelineStep, Step};
 use crate::statement::{RemoteTable, SourceCommand, TableName, TableOption};
+use crate::steps::{PipelineStep, Step};
 use crate::table_options::check_unmasked;
 use crate::types::{identifier_sql, text_sql};
 use crate::{infer, show};
@@ -31,6 +31,19 @@ struct Source {
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)
+}
+
+/// Creates the table of one generation of a mirrored table.
+///
+/// # Errors
+/// If the name or the type of a column is not supported.
+#[doc(hidden)]
+pub fn table_of_generation(
+    name: &str,
+    id: &GenerationId,
+    shape: &rainstorm_core::connector::upstream::Shape,
+) -> Result<TableDefinition, String> {
+    TableDefinition::of_generation(name, id, shape, crate::parse::type_from_text)
 }
 
 impl ScriptPlanner<'_> {
@@ -186,7 +199,7 @@ impl ScriptPlanner<'_> {
             table: source.record.last_table + 1,
             number: 0,
         };
-        let mut table = TableDefinition::of_generation(&name, &id, &listed.shape?)?;
+        let mut table = table_of_generation(&name, &id, &listed.shape?)?;
         table.set_mirror(&Mirror { remote: listed.name, newest: 1 });
         Ok(table)
     }

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_catalog::{Column, Relation, TableDefinition};
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Column, Relation, TableDefinition};
 use crate::define;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::query::{bind_row_filter, timestamp_of};
-use crate::script::{PipelineStep, Step, Subscription, SubscriptionOptions};
 use crate::statement::{PipelineCommand, Statement, Subscribe, ViewCommand};
+use crate::steps::{PipelineStep, Step, Subscription, SubscriptionOptions};
 
 fn invalid(span: Span, message: impl Into<String>) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message.into())

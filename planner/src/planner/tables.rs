@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{Relation, RelationKind, TableDefinition};
 use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::files::ExportSpec;
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Relation, RelationKind, TableDefinition};
 use crate::define::{self, TableFromQuery};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::infer;
 use crate::query::{self, BoundInsert, BoundWrite};
 use crate::resolve::{resolve_query, resolve_result};
-use crate::script::{CreatedTable, Step};
 use crate::statement::{
     Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
 };
+use crate::steps::{CreatedTable, Step};
 
 impl ScriptPlanner<'_> {
     pub(super) fn table_command(
@@ -214,7 +214,7 @@ fn views_can_follow(
     after: &TableDefinition,
 ) -> bool {
     let of_rows = |table: &TableDefinition| {
-        let (mut options, connector) = (table.plain_options(), table.implementation());
+        let (mut options, connector) = (table.options.clone(), table.implementation());
         options.retain(|key, _| {
             !(connector.is_some_and(|it| it.option_roles().is_for_writers(key))
                 || table.restarts_views(key))

@@ -7,13 +7,13 @@ use sqlparser::tokenizer::Span;
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::query::{self, BoundWrite};
-use crate::script::Step;
 use crate::settings::TimelineUse;
 use crate::statement::{
     CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, ParsedStatement,
     PipelineCommand, SecretCommand, SourceCommand, Statement, TableCommand, Verb, ViewCommand,
     Write,
 };
+use crate::steps::Step;
 use crate::transaction::{LockMode, LockTables, Modes, TransactionCommand, TransactionStep};
 use crate::user::UserCommand;
 

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::connector::timeline::is_managed_directory;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::query::{self, BoundInsert, BoundWrite};
-use crate::script::Step;
 use crate::settings::{Settings, TimelineUse};
 use crate::statement::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
+use crate::steps::Step;
 
 impl ScriptPlanner<'_> {
     /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.

@@ -1,9 +1,9 @@
 //! Decides what errors and warnings may tell a user about the objects of others.
 
+use rainstorm_catalog::{Catalog, Materialization, Namespace, Privilege, TableDefinition};
 use rainstorm_core::secret::MASK;
 
 use super::{Accounts, Holder};
-use crate::catalog::{Catalog, Materialization, Namespace, Privilege, TableDefinition};
 use crate::user::Role;
 
 /// The reader of a message. The default one may be told everything.
@@ -61,14 +61,14 @@ impl Audience {
     }
 }
 
-impl Catalog {
+impl Accounts {
     /// Returns why a sink must not write, if its owner may not read its input.
     #[doc(hidden)]
     #[must_use]
-    pub fn why_forbidden(&self, sink: &TableDefinition, accounts: &Accounts) -> Option<String> {
-        let owner = self.owner(Namespace::Relation, &sink.name).filter(|_| sink.is_sink())?;
+    pub fn why_forbidden(&self, sink: &TableDefinition, catalog: &Catalog) -> Option<String> {
+        let owner = catalog.owner(Namespace::Relation, &sink.name).filter(|_| sink.is_sink())?;
         let name = crate::user::name_of(owner);
-        let Some(holder) = Holder::of(owner, self, accounts) else {
+        let Some(holder) = Holder::of(owner, catalog, self) else {
             return Some(format!(
                 "its owner '{name}' has been dropped; give it another with ALTER SINK … OWNER TO"
             ));

@@ -5,15 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_catalog::{
+    Access, Catalog, EVERYONE, Mention, Namespace, PUBLIC, Privilege, Relation, RelationKind,
+    in_syntax,
+};
 use sqlparser::tokenizer::Span;
 
 use super::{Accounts, Checked, denied};
-use crate::catalog::{
-    Access, Catalog, EVERYONE, Mention, Namespace, PUBLIC, Privilege, Relation, RelationKind,
-    in_syntax, system_tables,
-};
 use crate::parse::parse_script_in;
 use crate::statement::{ParsedStatement, Statement};
+use crate::system_tables::system_tables;
 use crate::user::{Role, name_of};
 
 /// A user or a role, with the catalog in which it has its privileges.
@@ -133,7 +134,9 @@ impl Holder {
         let Some((catalog, _)) = self.access(Namespace::Relation, name) else {
             return match system_tables().exact_table(name) {
                 Some(table)
-                    if table.is_system() && !table.lists_sessions() && self.role == Role::None =>
+                    if table.is_system()
+                        && !crate::system_tables::lists_sessions(table)
+                        && self.role == Role::None =>
                 {
                     Err(self.lacking(&format!("needs the role reader for {name}")))
                 }
@@ -225,7 +228,13 @@ fn mentions_of(relation: &Relation) -> Vec<Mention> {
         RelationKind::Table(_) => Vec::new(),
         RelationKind::View(view) => in_syntax(&*view.query),
         RelationKind::MaterializedView(view) => {
-            match parse_script_in(&view.query, view.is_postgres()).unwrap_or_default().pop() {
+            match parse_script_in(
+                &view.query,
+                crate::settings::Settings::is_postgres_view(&view.record.settings),
+            )
+            .unwrap_or_default()
+            .pop()
+            {
                 Some(ParsedStatement { statement: Statement::Query(query), .. }) => {
                     in_syntax(&*query)
                 }

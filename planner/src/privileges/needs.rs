@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Namespace, Privilege};
 
 use super::{Accounts, Holder};
-use crate::catalog::{Catalog, Namespace, Privilege};
 use crate::error::SqlError;
 
 /// Privileges on tables and views of the shared catalog, each with the id and the name of its object.

@@ -6,10 +6,12 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use rainstorm_catalog::{
+    Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition,
+};
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, Holder, Needs, denied};
-use crate::catalog::{Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition};
 use crate::user::Role;
 
 thread_local! {

@@ -21,10 +21,10 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, WindowFrame,
     ident, lit,
 };
+use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::CHANGELOG_MODE;
 
 use crate::bind::{Found, Position, counts_copies, schemas_of};
-use crate::catalog::{CatalogTable, TableDefinition};
 use crate::inspect::internal_name;
 use crate::stream::{Pinned, node_of, unaliased};
 use crate::visit::Rewrite;

@@ -12,6 +12,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, LogicalPlanBuilder, Volatility, cast, ident, lit,
 };
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::time::Zone;
 use rainstorm_functions::{ASSIGN, ASSIGN_V4, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
@@ -20,17 +21,17 @@ use sqlparser::tokenizer::Span;
 use super::written::SourceExprs;
 use crate::analyzer::analyze_expression;
 use crate::bind::bind_constant;
-use crate::catalog::{Column, TableDefinition};
 use crate::check::types::{is_ambiguous_cast, same_shape};
 use crate::coerce::conversions::with_float_digits;
 use crate::coerce::row_casts::{cast_by_position, rename_fields};
 use crate::coerce::time_zones::{cast_in_zone, converts_instants};
+use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
+use crate::metadata_columns::MetadataColumns as _;
 use crate::parse::INTERVAL;
 use crate::resolve::{default_of, parse_constraint, resolve_expression, written_columns};
-use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::types::{type_sql, with_declared_digits};
 
@@ -140,7 +141,7 @@ pub(super) fn omitted(
         return assigned(context, value, &from, column, table).map_err(place);
     }
     // The leader numbers the rows that have NULL in an identity column.
-    if column.nullable || table.identities().contains_key(&column.name) {
+    if column.nullable || table.constraints.identities.contains_key(&column.name) {
         return Ok(Expr::Literal(ScalarValue::try_from(&column.data_type).map_err(place)?, None));
     }
     let message =

@@ -12,6 +12,7 @@ use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjuncti
 use datafusion::logical_expr::{
     EmptyRelation, Expr, Filter, LogicalPlan, LogicalPlanBuilder, TableScan, lit,
 };
+use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
@@ -19,7 +20,7 @@ use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};
-use crate::catalog::{CatalogTable, TableDefinition};
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{check_source, enforces, source_options};
@@ -30,7 +31,6 @@ use crate::rewrite::{
     JoinOrder, Optimization, correlated, guard_plan, last_taken_number, nested_fields,
     optimize_batch,
 };
-use crate::session::QueryContext;
 use crate::settings::Settings;
 use crate::stream::{
     AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,

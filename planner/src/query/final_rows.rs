@@ -18,14 +18,14 @@ use super::output::Output;
 use super::system;
 use crate::analyzer::analyze;
 use crate::bind::RowOrder;
+use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
 use crate::execution::Engine;
 use crate::lower::{Coverage, Lowering};
 use crate::rejects::Rejects;
 use crate::rewrite::{Optimization, rewrite};
-use crate::script::{JobPlan, QueryOutput, Step};
-use crate::session::QueryContext;
+use crate::steps::{JobPlan, QueryOutput, Step};
 use crate::stream::{Results, derive};
 
 /// Plans a resolved query, and returns its step and its columns. The rows of the step may have

@@ -8,7 +8,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::postgres::label::Label;
 
-use crate::script::Step;
+use crate::steps::Step;
 
 /// Labels the first columns of a schema.
 pub(crate) fn labelled(schema: &Schema, labels: &[Label]) -> SchemaRef {

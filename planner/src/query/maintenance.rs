@@ -1,18 +1,17 @@
 //! Plans the statements that maintain the stored data of a table.
 
+use rainstorm_catalog::{TableDefinition, stored_sink_of};
 use rainstorm_core::connector::maintenance::{Maintenance, PartitionSpec};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::assign::partition_value;
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::inspect::check_sink;
-use crate::lower::stored_sink_of;
-use crate::script::Step;
-use crate::session::QueryContext;
 use crate::statement::MaintenanceClause;
+use crate::steps::Step;
 
 /// Plans a statement on a table, whose name is at `span`.
 ///

@@ -41,9 +41,11 @@ pub(crate) use self::write::{
     BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query,
     plan_writing_with, returning_query, written_table,
 };
+use rainstorm_catalog::ViewDefinition;
+
 use crate::analyzer::analyze;
 use crate::bind::{RowOrder, bind_query, bind_view};
-use crate::catalog::ViewDefinition;
+use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrors, ViewError, fail, unsupported};
 use crate::execution::Engine;
@@ -51,9 +53,8 @@ use crate::explain::{graph_text, plan_text, stream_plan_text};
 use crate::lower::{Coverage, Lowering, results_of};
 use crate::rejects::Rejects;
 use crate::rewrite::{Optimization, rewrite};
-use crate::script::{JobPlan, QueryOutput, Step};
-use crate::session::QueryContext;
 use crate::settings::{RuntimeMode, Settings};
+use crate::steps::{JobPlan, QueryOutput, Step};
 use crate::stream::{Results, derive};
 
 /// Plans a resolved SELECT, as a batch query or as a streaming job.

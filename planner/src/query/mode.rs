@@ -3,6 +3,7 @@
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
+use rainstorm_catalog::CatalogTable;
 use rainstorm_core::connector::is_read_once;
 use sqlparser::tokenizer::Span;
 
@@ -10,7 +11,6 @@ use super::arrival::calls_over_changelogs;
 use super::batch::BatchError;
 use super::recent::reads_system;
 use crate::bind::counts_copies;
-use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::inspect::describe;
 use crate::lower::Coverage;
@@ -83,7 +83,8 @@ impl Inputs {
                         let connector = table.implementation();
                         let is_file = connector
                             .is_some_and(|connector| connector.reading().prefers_batch_mode());
-                        inputs.are_files &= (is_file && !is_pipe) || table.is_built_in();
+                        inputs.are_files &=
+                            (is_file && !is_pipe) || crate::system_tables::is_built_in_table(table);
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;

@@ -12,7 +12,7 @@ use sqlparser::tokenizer::Span;
 use crate::error::{fail, unsupported};
 use crate::inspect::free_name;
 use crate::rewrite::{first_rows, needs_top_n};
-use crate::script::SortColumn;
+use crate::steps::SortColumn;
 use crate::stream::{Results, derive, unaliased};
 use crate::stream::{TimeColumn, time_in, times_of};
 

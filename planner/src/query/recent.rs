@@ -12,9 +12,9 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::Operator::{Gt, GtEq, Minus};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{ColumnarValue, Expr, Filter, LogicalPlan, lit};
+use rainstorm_catalog::CatalogTable;
 use rainstorm_functions::sql_name;
 
-use crate::catalog::CatalogTable;
 use crate::lower::physical;
 
 /// Adds to a filter on the logs the lower time bounds that hold at the current time.

@@ -8,20 +8,20 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::timeline::Timestamp;
 use sqlparser::ast::{self, Spanned as _};
 
 use crate::analyzer::analyze_expression;
 use crate::bind::bind_expression;
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::physical;
 use crate::resolve::resolve_expression;
 use crate::rewrite::{Simplify, simplified};
-use crate::script::{RowFilter, WantedKeys};
-use crate::session::QueryContext;
+use crate::steps::{RowFilter, WantedKeys};
 
 fn bind(
     context: QueryContext<'_>,

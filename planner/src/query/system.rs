@@ -7,6 +7,10 @@ use arrow::datatypes::Field;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::{
+    Catalog, CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
+    TableDefinition,
+};
 use rainstorm_functions::Registry;
 use serde_json::{Map, Value, json};
 use sqlparser::ast::{Ident, Query};
@@ -17,15 +21,12 @@ use super::recent::with_present_bounds;
 use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{RowOrder, Scans, bind_scanning};
-use crate::catalog::{
-    Catalog, CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
-    TableDefinition, system_tables,
-};
+use crate::context::SearchPath;
+use crate::context::{QueryContext, Session};
 use crate::parse::names::qualified_text;
 use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
-use crate::session::SearchPath;
-use crate::session::{QueryContext, Session};
+use crate::system_tables::system_tables;
 use crate::types::type_sql;
 use crate::user::name_of;
 use crate::visit::Rewrite as _;
@@ -151,7 +152,9 @@ fn query_of(session: &Session, relation: &Relation) -> Option<String> {
     let (mut sql, is_postgres) = match relation.kind() {
         RelationKind::Table(_) => return None,
         RelationKind::View(view) => (view.query_sql.clone(), view.is_postgres()),
-        RelationKind::MaterializedView(view) => (view.query.clone(), view.is_postgres()),
+        RelationKind::MaterializedView(view) => {
+            (view.query.clone(), crate::settings::Settings::is_postgres_view(&view.record.settings))
+        }
     };
     if !SearchPath::of(session, None).is_public() {
         let is_shared = |name: &str| session.relation(name).is_some_and(|it| !it.is_temporary());
@@ -185,7 +188,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let table = table.seen_with(context.semantics());
             let is_system = SYSTEM_SCHEMAS.contains(&schema);
             let kind = if is_system { "system view" } else { relation.kind().name() };
-            let (defaults, identities) = (table.defaults(), table.identities());
+            let (defaults, identities) =
+                (table.constraints.defaults.clone(), table.constraints.identities.clone());
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
             let identities: Vec<_> = identities.collect();
@@ -194,9 +198,13 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
-            let checks =
-                table.checks().into_iter().map(|it| json!({ "name": it.0, "definition": it.1 }));
-            let (checks, indexes) = (checks.collect::<Vec<_>>(), table.indexes());
+            let checks = table
+                .constraints
+                .checks
+                .clone()
+                .into_iter()
+                .map(|it| json!({ "name": it.0, "definition": it.1 }));
+            let (checks, indexes) = (checks.collect::<Vec<_>>(), table.attributes.indexes.clone());
             json!([
                 schema,
                 name,

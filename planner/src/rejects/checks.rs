@@ -11,6 +11,7 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident, lit, when};
+use rainstorm_catalog::{CatalogTable, ColumnKind, TableDefinition};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, ErrorPolicy};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_functions::CHANGE_WEIGHT;
@@ -18,10 +19,9 @@ use sqlparser::tokenizer::Span;
 
 use super::{Check, has_watermark};
 use crate::analyzer::analyze_expression;
-use crate::catalog::{CatalogTable, ColumnKind, TableDefinition};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::rewrite::{Simplify, can_fail, simplified};
-use crate::session::QueryContext;
 use crate::stream::{Pinned, Watermark, node_of, unaliased};
 use crate::visit::Rewrite;
 

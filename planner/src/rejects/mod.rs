@@ -12,12 +12,12 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
+use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, ErrorPolicy, SINK_DEAD_LETTER_TABLE};
 
-use crate::catalog::{CatalogTable, TableDefinition};
+use crate::context::QueryContext;
 use crate::error::{SqlError, fail};
 use crate::python::called_functions;
-use crate::session::QueryContext;
 use crate::settings::LATE_ROWS_TABLE;
 
 /// An expression over a table's physical columns that must succeed for a row to be accepted.

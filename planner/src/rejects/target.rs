@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use rainstorm_core::graph::LetterColumn;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::inspect::{awaits_watermark, describe, overlap};
-use crate::session::QueryContext;
 
 type Target = Result<Arc<TableDefinition>, SqlError>;
 

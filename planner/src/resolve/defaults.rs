@@ -2,16 +2,16 @@
 
 use std::ops::ControlFlow;
 
+use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_catalog::{Column, TableDefinition};
 use sqlparser::ast::{Expr, Ident, Query, SetExpr, Value, Visitor};
 use sqlparser::tokenizer::Span;
 
 use super::scope::{Columns, RelationScope, Scope};
 use super::{Resolver, Target};
-use crate::catalog::{Column, TableDefinition};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::parse_script_in;
-use crate::parse::pin::Pin;
-use crate::session::QueryContext;
 use crate::statement::{Insert, Statement, is_default};
 use crate::visit::visit;
 
@@ -91,7 +91,7 @@ pub(crate) fn default_of(
     table: &TableDefinition,
     column: &str,
 ) -> Result<Option<Expr>, SqlErrors> {
-    let Some(sql) = table.defaults().remove(column) else { return Ok(None) };
+    let Some(sql) = table.constraints.defaults.clone().remove(column) else { return Ok(None) };
     let expr = parse_constraint(&sql, false)?;
     // A literal can be assigned to more types than an expression.
     if table.dialect() == context.session.settings.semantics().dialect

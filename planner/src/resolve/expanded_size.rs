@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{ObjectName, ObjectNamePart, Query, Select, Spanned, Visitor};
 
+use crate::context::Session;
 use crate::error::{SqlError, unsupported};
-use crate::session::Session;
 use crate::visit::visit;
 
 /// The maximum number of SELECTs that a query may expand to.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use rainstorm_catalog::syntax::pin::{Pin, is_marker};
 use rainstorm_functions::{
     Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, Registry, STAGED, WIDE_SUM, WRAPPING_SUM,
     is_non_deterministic,
@@ -34,7 +35,6 @@ use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, sugg
 use crate::parse::interval;
 use crate::parse::names::WINDOW_FUNCTIONS;
 use crate::parse::pattern::PATTERN_FUNCTIONS;
-use crate::parse::pin::{Pin, is_marker};
 use crate::statement::ObjectKind;
 use crate::visit::visit_expressions;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::timezone::Tz;
 use arrow::compute::kernels::cast_utils::string_to_datetime;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::inference::TableVersion;
 use sqlparser::ast::{
     self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, ObjectNamePart,
@@ -11,7 +12,6 @@ use sqlparser::ast::{
 };
 
 use super::Resolver;
-use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::statement::TableOption;
 use crate::{hint, infer, privileges};

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
+use rainstorm_catalog::Column;
 use rainstorm_core::postgres::label::{Label, LabelledType};
 use rainstorm_core::time::instant_type;
 
-use crate::catalog::Column;
 use crate::parse::type_from_text;
 
 /// The Arrow type of a bare `numeric`.

@@ -38,9 +38,9 @@ pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS
 pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
 pub(crate) use self::kind::labelled_field;
 pub(crate) use self::postgres::Target;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::infer;
-use crate::session::QueryContext;
 use crate::statement::{Insert, ObjectKind};
 use crate::table_options::check_hint;
 use crate::visit::visit_mut;

@@ -1,12 +1,12 @@
 //! Resolves the calls of Python functions.
 
+use rainstorm_catalog::FunctionDefinition;
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
     ObjectName, ObjectNamePart, Spanned as _, TableAlias, TableAliasColumnDef, TableFactor,
 };
 
 use super::Resolver;
-use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, SqlErrorCode, counted, unsupported};
 use crate::privileges;
 

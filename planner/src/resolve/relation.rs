@@ -1,6 +1,7 @@
 //! Resolves the tables, subqueries, table functions and joins of a FROM clause.
 
 use arrow::datatypes::DataType;
+use rainstorm_catalog::{Relation, TableDefinition, ViewDefinition};
 use sqlparser::ast::{
     Expr, Ident, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, Query, Spanned,
     TableAlias, TableAliasColumnDef, TableFactor, TableVersion, TableWithJoins,
@@ -13,11 +14,10 @@ use super::names::qualify_lateral;
 use super::scope::{Columns, RelationScope, Scope};
 use super::star::{self, StarColumn};
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size};
-use crate::catalog::{Relation, TableDefinition, ViewDefinition};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::inspect::free_name;
 use crate::parse::names::window_function;
-use crate::session::QueryContext;
 use crate::table_options::check_hint;
 use crate::{hint, infer, privileges};
 

@@ -3,11 +3,11 @@
 use std::cell::Cell;
 
 use arrow::datatypes::{DataType, Schema};
+use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::{Expr, Ident};
 
 use super::kind::Kind;
 use super::star::StarColumn;
-use crate::catalog::TableDefinition;
 
 /// A column of a relation or query.
 #[derive(Debug, Clone)]

@@ -6,9 +6,10 @@ use rainstorm_core::time::{ClockRef, SimulatedClock};
 use rainstorm_functions::{Registry, registry};
 
 use super::*;
-use crate::session::Session;
+use crate::context::Session;
 use crate::statement::Statement;
-use crate::{Planner, parse, script::Script};
+use crate::steps::Script;
+use crate::{Planner, parse};
 
 fn clock() -> ClockRef {
     Arc::new(SimulatedClock::new(0))
@@ -28,7 +29,7 @@ fn session() -> Session {
         CREATE TABLE out (price BIGINT, price2 AS price * 2) WITH ('connector' = 'blackhole');";
     let mut session = Session::default();
     let script = Script { text: text.to_owned(), ..Script::default() };
-    Planner::new(&clock()).plan(&mut session, &script).expect("definitions are valid");
+    Planner::new(&clock()).plan_steps(&mut session, &script).expect("definitions are valid");
     session
 }
 

@@ -49,7 +49,7 @@ const ALWAYS_RIGHT: &[&str] = &[
     "optimize_projections",
 ];
 
-/// Optimizes the plan of a [`Step::Batch`](crate::script::Step).
+/// Optimizes the plan of a [`Step::Batch`](crate::steps::Step).
 ///
 /// # Errors
 /// If a rule fails.

@@ -3,8 +3,8 @@
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::CatalogTable;
 
-use crate::catalog::CatalogTable;
 use crate::inspect::varying_metadata;
 use crate::stream::{ChangelogNormalize, Normalization, node_of};
 use crate::visit::Rewrite;

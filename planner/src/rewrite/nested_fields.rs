@@ -5,8 +5,8 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan};
+use rainstorm_catalog::CatalogTable;
 
-use crate::catalog::CatalogTable;
 use crate::inspect::narrowed;
 use crate::stream::{Watermark, WindowTable, node_of};
 

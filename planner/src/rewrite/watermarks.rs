@@ -9,8 +9,8 @@ use datafusion::common::{Column, DFSchema, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use rainstorm_catalog::CatalogTable;
 
-use crate::catalog::CatalogTable;
 use crate::inspect::enforces;
 use crate::stream::{Derived, Results, Watermark, derive, node_of, plan_of};
 use crate::visit::Rewrite;

@@ -259,6 +259,11 @@ impl Settings {
         Dialect::named(self.value(DIALECT)) == Some(Dialect::Postgres)
     }
 
+    /// Returns whether the query of a materialized view with these settings is in PostgreSQL's dialect.
+    pub(crate) fn is_postgres_view(values: &BTreeMap<String, String>) -> bool {
+        Self::of_view(values, TimelineUse::None).is_ok_and(|settings| settings.is_postgres())
+    }
+
     /// Makes the batch engine run all queries.
     pub(crate) fn use_batch_engine(&mut self) {
         self.values.insert(RUNTIME_MODE, "batch".to_owned());

@@ -4,8 +4,6 @@ mod catalog;
 mod like;
 mod materialized;
 mod pipeline;
-mod privilege;
-mod schemas;
 mod with;
 mod write;
 
@@ -24,22 +22,19 @@ pub(crate) use self::pipeline::{
     CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, Subscribe, ViewSetting,
 };
 #[doc(hidden)]
-pub use self::privilege::Privilege;
-pub(crate) use self::schemas::{
-    DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public, short_name,
-};
-#[doc(hidden)]
 pub use self::with::WritingWith;
 #[doc(hidden)]
 pub use self::write::Write;
-pub(crate) use self::write::{Identity, OnConflict, Verb, is_default, is_plain_values};
+pub(crate) use self::write::{OnConflict, Verb, is_default, is_plain_values};
 use crate::transaction::TransactionCommand;
 use crate::user::UserCommand;
-
-/// Flink's name for Rainstorm's own catalog.
-pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
-/// Flink's name for the schema `public`.
-pub(crate) const DEFAULT_DATABASE: &str = "default_database";
+#[doc(hidden)]
+pub use rainstorm_catalog::Privilege;
+pub(crate) use rainstorm_catalog::{
+    DEFAULT_CATALOG, DEFAULT_DATABASE, Identity, PUBLIC, is_public, short_name,
+};
+#[doc(inline)]
+pub use rainstorm_catalog::{Metadata, ObjectKind};
 
 /// A parsed statement. Its names are spelled as in the script.
 #[derive(Debug, Clone, PartialEq)]
@@ -287,17 +282,6 @@ pub enum Show {
     CurrentDatabase,
 }
 
-/// The kind of an object in the catalog.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ObjectKind {
-    /// A table.
-    Table,
-    /// A view.
-    View,
-    /// A function.
-    Function,
-}
-
 /// The modifiers of a CREATE statement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CreateMode {
@@ -307,16 +291,6 @@ pub struct CreateMode {
     pub if_not_exists: bool,
     /// TEMPORARY.
     pub temporary: bool,
-}
-
-/// The METADATA clause of a column.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Metadata {
-    /// The key after FROM. Without it, the column's name is the key.
-    pub from: Option<String>,
-    /// VIRTUAL: whether INSERT leaves the column out.
-    pub is_virtual: bool,
 }
 
 /// CREATE TABLE.
@@ -392,6 +366,12 @@ pub struct TableOption {
     pub key_span: Span,
     /// The position of the value.
     pub value_span: Span,
+}
+
+impl rainstorm_catalog::KeyValue for TableOption {
+    fn to_pair(&self) -> (String, String) {
+        (self.key.clone(), self.value.clone())
+    }
 }
 
 /// CREATE VIEW.

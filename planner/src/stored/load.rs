@@ -3,14 +3,15 @@
 //! The objects that a definition refers to may have changed since it was stored. Such a definition
 //! is kept as text, because it must neither prevent a start nor be lost.
 
+use rainstorm_catalog::{Namespace, ObjectKind, Unreadable};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 
 use super::invalid;
-use crate::catalog::{Namespace, check_record};
+use crate::context::Session;
 use crate::define::Definer;
 use crate::error::SqlErrors;
-use crate::session::Session;
+use crate::hidden_options::QUERY;
 use crate::statement::Statement;
 
 /// Adds the object of a CREATE statement to the session's catalog, and returns its name.
@@ -36,7 +37,6 @@ fn create<'a>(
 ) -> Result<(Namespace, &'a str), SqlErrors> {
     let (created, namespace, name) = match statement {
         Statement::CreateTable(it) => {
-            check_record(it).map_err(invalid)?;
             (definer.create_table(session, it), Namespace::Relation, &it.name)
         }
         Statement::CreateView(it) => {
@@ -48,6 +48,17 @@ fn create<'a>(
         _ => return Err(invalid("it is not the stored form of a table, view or function".into())),
     };
     created.map(|_| (namespace, name.value.as_str()))
+}
+
+/// Keeps a definition that could not be loaded.
+pub(super) fn unreadable(
+    kind: ObjectKind,
+    name: String,
+    sql: String,
+    errors: &SqlErrors,
+) -> Unreadable {
+    let is_materialized_view = sql.contains(&format!("'{QUERY}'"));
+    Unreadable { kind, name, sql, reason: reason(errors), details: None, is_materialized_view }
 }
 
 /// Returns why a definition could not be loaded.

@@ -1,12 +1,14 @@
 //! The stored forms of a catalog.
 //!
-//! - `document`: versions 3 to 6, the typed objects of the shared catalog
+//! - `document`: versions 3 to 9, the typed objects of the shared catalog
+//! - `object`: one object of a document
 //! - `pages`: a large catalog as several documents
 //! - `script`: versions 1 and 2, which earlier releases stored, and which jobs and sessions keep
 //! - `load`: loads one definition, from either form
 
 mod document;
 mod load;
+mod object;
 mod pages;
 mod script;
 
@@ -15,13 +17,54 @@ use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 use self::document::Document;
+pub use self::document::to_document;
 pub use self::pages::{CatalogFiles, StoredCatalog};
-use crate::catalog::Catalog;
+pub use self::script::to_script;
+use rainstorm_catalog::{Attributes, Catalog, Namespace, TableDefinition, TableKind};
+
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::hidden_options;
 
 /// The prefix of the first line, which the version follows. Version 1 has no such line.
 const HEADER: &str = "-- rainstorm catalog ";
 const FORMAT: Format = Format::new("catalog", document::VERSION);
+
+/// The form in which definitions are stored.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Form {
+    /// With hidden options, which release 0.3 reads.
+    #[default]
+    HiddenOptions,
+    /// With the kinds and the attributes of tables as fields.
+    Typed,
+}
+
+/// Returns the text in which a job keeps the definitions that it uses. That is a script if it suffices.
+#[doc(hidden)]
+#[must_use]
+pub fn to_definitions(catalog: &Catalog, form: Form) -> String {
+    let is_plain = |table: &TableDefinition| {
+        table.kind == TableKind::Plain
+            && table.attributes == Attributes::default()
+            && !hidden_options::looks_like_sink_output(table)
+    };
+    let fits = form == Form::HiddenOptions || catalog.tables().all(|table| is_plain(table));
+    if fits && catalog.names_in(Namespace::Schema).is_empty() {
+        to_script(catalog)
+    } else {
+        to_document(catalog, form)
+    }
+}
+
+/// Loads the result of [`to_definitions`].
+pub(crate) fn definitions(functions: &Registry, text: &str) -> Result<Catalog, SqlErrors> {
+    let mut definitions = catalog(functions, text)?;
+    if version_of(text).0 < document::VERSION {
+        hidden_options::mark_sink_output(&mut definitions);
+    }
+    Ok(definitions)
+}
 
 /// Builds a catalog from any of its stored forms.
 ///

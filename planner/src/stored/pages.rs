@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use imbl::OrdMap;
 use rainstorm_base::ids::unique_id;
+use rainstorm_catalog::{Catalog, Difference, Namespace};
 use rainstorm_functions::Registry;
 use serde::{Deserialize, Serialize};
 
-use super::document::{Document, Encoded, VERSION, VERSION_WITH_TIMELINE};
-use super::{document_of, invalid};
-use crate::catalog::{Catalog, Difference, Namespace};
+use super::document::{Document, VERSION, VERSION_WITH_TIMELINE};
+use super::object::Encoded;
+use super::{Form, document_of, invalid, version_of};
 use crate::error::SqlErrors;
 
 /// The most changed objects in the head.
@@ -36,6 +37,7 @@ pub struct StoredCatalog {
     pages: Vec<Page>,
     /// The ids of the objects that differ from their pages, including dropped ones.
     changed: BTreeSet<u64>,
+    form: Form,
 }
 
 /// The files that store a change, in the order in which they are written or deleted.
@@ -61,11 +63,22 @@ impl StoredCatalog {
         Ok(pages.map(|page| page.file).collect())
     }
 
-    /// Describes a catalog that is stored as one document.
+    /// Returns whether release 0.2 refuses a head, as it must once a cluster uses the timeline.
     #[must_use]
-    pub fn without_pages(catalog: &Catalog) -> Self {
-        let objects = encoded(catalog);
-        Self { changed: objects.keys().copied().collect(), objects, pages: Vec::new() }
+    pub fn is_for_timeline(head: &str) -> bool {
+        version_of(head).0 >= VERSION_WITH_TIMELINE
+    }
+
+    /// Returns the form of a head.
+    #[must_use]
+    pub fn form_of(head: &str) -> Form {
+        if version_of(head).0 >= VERSION { Form::Typed } else { Form::HiddenOptions }
+    }
+
+    /// Returns the form in which it is stored.
+    #[must_use]
+    pub fn form(&self) -> Form {
+        self.form
     }
 
     /// Loads a catalog from its head and the texts of its pages.
@@ -74,10 +87,12 @@ impl StoredCatalog {
         head: &str,
         pages: &[String],
     ) -> Result<(Catalog, Self), SqlErrors> {
+        let form = Self::form_of(head);
         let Some(mut head) = document_of(head)?.filter(|head| !head.pages.is_empty()) else {
             let catalog = super::catalog(functions, head)?;
-            let stored = Self::without_pages(&catalog);
-            return Ok((catalog, stored));
+            let objects = encoded(&catalog, form);
+            let changed = objects.keys().copied().collect();
+            return Ok((catalog, Self { objects, pages: Vec::new(), changed, form }));
         };
         let mut objects = BTreeMap::new();
         for (page, text) in head.pages.iter().zip(pages) {
@@ -94,26 +109,32 @@ impl StoredCatalog {
         objects.extend(head.objects.drain(..).map(|object| (object.id, object)));
         let pages = std::mem::take(&mut head.pages);
         let catalog = Document { objects: objects.into_values().collect(), ..head }.load(functions);
-        let objects = encoded(&catalog);
-        Ok((catalog, Self { objects, pages, changed }))
+        let objects = encoded(&catalog, form);
+        Ok((catalog, Self { objects, pages, changed, form }))
     }
 
-    /// Returns how a later version of its catalog is stored, and the files to get there.
+    /// Returns how a later version of its catalog is stored, and the files to get there. A typed
+    /// catalog stays typed.
     #[must_use]
-    pub fn next(&self, before: &Catalog, after: &Catalog) -> (Self, CatalogFiles) {
+    pub fn next(&self, before: &Catalog, after: &Catalog, form: Form) -> (Self, CatalogFiles) {
         let (mut next, mut files) = (self.clone(), CatalogFiles::default());
-        next.update(before, after);
+        if form == Form::Typed && self.form != form {
+            files.obsolete =
+                std::mem::take(&mut next.pages).into_iter().map(|page| page.file).collect();
+            next.objects = encoded(after, form);
+            next.changed = next.objects.keys().copied().collect();
+            next.form = form;
+        } else {
+            next.update(before, after);
+        }
         if next.changed.len() > HEAD_OBJECTS_MAX {
             next.replace_pages(after.next_id(), &mut files);
         }
         let is_dropped = |id: &u64| !next.pages.is_empty() && !next.objects.contains_key(id);
         let dropped = next.changed.iter().copied().filter(is_dropped).collect();
-        let head = Document { pages: next.pages.clone(), dropped, ..after.head() };
+        let head = Document { pages: next.pages.clone(), dropped, ..Document::head_of(after) };
         let objects = next.changed.iter().filter_map(|id| next.objects.get(id));
-        let is_plain = head.pages.is_empty()
-            && head.default_grants.is_empty()
-            && objects.clone().all(|object| !object.needs_last_version);
-        files.head = head.to_text(if is_plain { VERSION_WITH_TIMELINE } else { VERSION }, objects);
+        files.head = head.to_text(next.form, objects);
         (next, files)
     }
 
@@ -135,7 +156,9 @@ impl StoredCatalog {
                 names.extend(users.into_iter().map(|user| (Namespace::Relation, user)));
             }
         }
-        for object in names.into_iter().filter_map(|it| after.encode(it.0, it.1, VERSION)) {
+        let form = self.form;
+        let encode = |(namespace, name)| Encoded::of(after, namespace, name, form);
+        for object in names.into_iter().filter_map(encode) {
             self.changed.insert(object.id);
             self.objects.insert(object.id, object);
         }
@@ -163,13 +186,13 @@ impl StoredCatalog {
                 let file = format!("{first_id}-{}", unique_id().simple());
                 files
                     .pages
-                    .push((file.clone(), document.to_text(VERSION, objects.iter().copied())));
+                    .push((file.clone(), document.to_text(self.form, objects.iter().copied())));
                 self.pages.push(Page { first_id, file });
             }
         }
     }
 }
 
-fn encoded(catalog: &Catalog) -> OrdMap<u64, Encoded> {
-    catalog.encode_all(VERSION).into_iter().map(|object| (object.id, object)).collect()
+fn encoded(catalog: &Catalog, form: Form) -> OrdMap<u64, Encoded> {
+    Encoded::all_of(catalog, form).into_iter().map(|object| (object.id, object)).collect()
 }

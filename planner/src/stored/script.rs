@@ -2,16 +2,17 @@
 //!
 //! Version 2 adds dialects and time zones. The lowest version that suffices is written.
 
+use rainstorm_catalog::syntax::pin::{Pin, has_pin};
+use rainstorm_catalog::{Access, Catalog, Relation, Unreadable};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{HEADER, load};
-use crate::catalog::{Access, Catalog, Namespace, Relation, Unreadable};
+use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::parse::pin::{Pin, has_pin};
+use crate::hidden_options;
 use crate::parse::{self, ParseAttempt};
-use crate::session::Session;
 use crate::statement::ObjectKind;
 
 /// What follows each statement.
@@ -19,41 +20,33 @@ const END: &str = ";\n\n";
 /// How many times a string of a definition may look like the start of the next definition.
 const FALSE_STARTS_MAX: usize = 8;
 
-impl Catalog {
-    /// Returns a script that recreates the definitions of this catalog. It has the CREATE
-    /// statements in creation order, with absolute paths.
-    #[must_use]
-    pub fn to_script(&self) -> String {
-        let mut texts: Vec<(u64, String)> =
-            self.ordered_relations().map(|(id, relation)| (id, relation.to_sql())).collect();
-        texts.extend(self.ordered_functions().map(|(id, function)| (id, function.to_sql())));
-        texts.extend(self.ordered_unreadable().iter().map(|(id, kept, _)| (*id, kept.sql.clone())));
-        texts.sort_unstable();
-        let header = if self.has_pins() { format!("{HEADER}2\n") } else { String::new() };
-        texts.into_iter().fold(header, |script, (_, text)| script + &text + END)
-    }
+/// Returns a script that recreates the definitions of a catalog. It has the CREATE statements in
+/// creation order, with absolute paths and [hidden options](hidden_options).
+#[doc(hidden)]
+#[must_use]
+pub fn to_script(catalog: &Catalog) -> String {
+    let relations = catalog.ordered_relations().map(|(id, relation)| match relation {
+        Relation::Table(table) => (id, hidden_options::encode(table).to_sql()),
+        Relation::View(view) => (id, view.to_sql()),
+    });
+    let mut texts: Vec<(u64, String)> = relations.collect();
+    texts.extend(catalog.ordered_functions().map(|(id, function)| (id, function.to_sql())));
+    texts.extend(catalog.ordered_unreadable().iter().map(|(id, kept, _)| (*id, kept.sql.clone())));
+    texts.sort_unstable();
+    let header = if has_pins(catalog) { format!("{HEADER}2\n") } else { String::new() };
+    texts.into_iter().fold(header, |script, (_, text)| script + &text + END)
+}
 
-    /// Returns the form in which a job keeps the definitions that it uses. A script has no schemas.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn to_definitions(&self) -> String {
-        if self.names_in(Namespace::Schema).is_empty() {
-            self.to_script()
-        } else {
-            self.to_document()
+/// Returns whether any definition names a dialect or a time zone.
+fn has_pins(catalog: &Catalog) -> bool {
+    let is_pinned = |relation: &Relation| match relation {
+        Relation::Table(table) => {
+            table.dialect() != Dialect::Default || table.expressions().any(has_pin)
         }
-    }
-
-    /// Returns whether any definition names a dialect or a time zone.
-    fn has_pins(&self) -> bool {
-        let is_pinned = |relation: &Relation| match relation {
-            Relation::Table(table) => {
-                table.dialect() != Dialect::Default || table.expressions().any(has_pin)
-            }
-            Relation::View(view) => view.pin() != Pin::IMPLICIT,
-        };
-        self.relations().any(is_pinned) || self.functions().any(|function| has_pin(&function.body))
-    }
+        Relation::View(view) => view.pin() != Pin::IMPLICIT,
+    };
+    catalog.relations().any(is_pinned)
+        || catalog.functions().any(|function| has_pin(&function.body))
 }
 
 /// Builds a catalog from its script. The objects get their ids in the order of the statements.
@@ -135,5 +128,5 @@ fn unreadable(kind: ObjectKind, attempt: &ParseAttempt<'_>, errors: &SqlErrors) 
         _ => None,
     });
     let (name, sql) = (name.unwrap_or_default(), attempt.sql.to_owned());
-    Unreadable { kind, name, sql, reason: load::reason(errors) }
+    load::unreadable(kind, name, sql, errors)
 }

@@ -56,7 +56,7 @@ pub(crate) use temporal::{TemporalJoin, VersionChoice, is_temporal_sort};
 pub(crate) use time_filter::TimeFilter;
 pub(crate) use top_n::{TopN, rank_bound};
 
-use crate::catalog::CatalogTable;
+use rainstorm_catalog::CatalogTable;
 
 /// A plan node with its properties and those of its inputs.
 #[derive(Debug)]

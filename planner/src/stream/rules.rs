@@ -5,13 +5,13 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable, LogicalPlan, TableScan, Union, Unnest,
 };
+use rainstorm_catalog::CatalogTable;
 use rainstorm_core::graph::{ChangelogMode, hash_of};
 use rainstorm_core::time::without_instants;
 use rainstorm_functions::{CURRENT_WATERMARK, sql_name};
 
 use super::property::{OutputWatermark, Properties, Results, State, TimeColumn, together};
 use super::{aggregate, is_temporal_sort, join, nodes, over};
-use crate::catalog::CatalogTable;
 use crate::inspect::{describe, leaf};
 use crate::walk::any_part;
 

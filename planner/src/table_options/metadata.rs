@@ -1,13 +1,14 @@
 //! Validation of METADATA columns against what the table's connector declares.
 
 use arrow::compute::can_cast_types;
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::connector::CHANGELOG_COLUMN;
 use rainstorm_core::option::metadata_key;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{Column, TableDefinition};
 use crate::check::types::{is_ambiguous_cast, same_shape};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::metadata_columns::MetadataColumns as _;
 use crate::statement::ColumnClause;
 use crate::types::type_sql;
 

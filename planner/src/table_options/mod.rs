@@ -14,10 +14,13 @@ use sqlparser::tokenizer::Span;
 use self::metadata::check_metadata;
 use self::path::wrong_scheme;
 pub(crate) use self::path::{absolute_url, is_relative};
-use crate::catalog::{TableDefinition, is_attribute};
+use rainstorm_catalog::TableDefinition;
+
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::hidden_options::is_hidden;
+use crate::metadata_columns::MetadataColumns as _;
 use crate::passwords::{is_secret_key, is_url_key};
-use crate::session::QueryContext;
 use crate::statement::{ColumnClause, TableOption};
 
 /// Returns whether an option of a table is declared as a path.
@@ -127,7 +130,7 @@ pub(crate) fn check_options(
 
 /// Rejects the options in which the planner encodes attributes and marks.
 fn check_not_internal(options: &[TableOption]) -> Result<(), SqlErrors> {
-    let is_internal = |it: &&TableOption| is_attribute(&it.key) || ManagedScan::is_mark(&it.key);
+    let is_internal = |it: &&TableOption| is_hidden(&it.key) || ManagedScan::is_mark(&it.key);
     let Some(option) = options.iter().find(is_internal) else { return Ok(()) };
     let message = format!("there is no option '{}'", option.key);
     Err(SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message).into())

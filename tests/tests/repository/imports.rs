@@ -19,6 +19,7 @@ const CRATES: &[&str] = &[
     "engine/features",
     "engine/core",
     "engine/functions",
+    "planner/catalog",
     "planner",
     "engine/formats",
     "engine/connectors/kafka/native",

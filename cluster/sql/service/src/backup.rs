@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::time::{ClockRef, SystemClock};
+use rainstorm_catalog::{Catalog, Relation, SharedSource};
 use rainstorm_core::connector::{self, Connector, ConnectorContext, LeaseStore};
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::semantics::SemanticsVersion;
@@ -18,10 +19,9 @@ use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::record::{DesiredState, JobRecord, JobRecords};
 use rainstorm_jobs::{JobState, location};
 use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::{Catalog, Relation, SharedSource};
-use rainstorm_planner::script::Step;
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::TimelineUse;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::user::USER;
 use rainstorm_proto::client::ExecuteRequest;
 

@@ -13,7 +13,7 @@ use rainstorm_core::{Error, JobId};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::encode_streams;
 use rainstorm_planner::error::{SqlError, SqlErrorCode, SqlErrors};
-use rainstorm_planner::script::QueryOutput;
+use rainstorm_planner::steps::QueryOutput;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
     ExecuteEvent, Failed, Rows, RowsFinished, RowsStarted, SortColumn, UpsertKey,

@@ -12,8 +12,8 @@ use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_core::memory::generated::charging_to;
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::Planner;
-use rainstorm_planner::script::{Script, TimedStep};
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
+use rainstorm_planner::steps::{Script, TimedStep};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -68,7 +68,7 @@ pub(crate) async fn plan(
         let begin = |timeout| {
             timeouts.send_replace(timeout);
         };
-        let steps = planner.plan_cancellable(&mut session, &script, &cancelled, &begin);
+        let steps = planner.plan_script(&mut session, &script, &cancelled, &begin);
         steps.map(|steps| (session, steps))
     });
     let Some(clock) = clock else { return Ok(planned.await??) };

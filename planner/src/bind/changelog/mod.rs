@@ -20,7 +20,8 @@ mod source;
 mod windows;
 
 pub(super) use self::windows::window_changelog_lines;
-use crate::catalog::CatalogTable;
+use rainstorm_catalog::CatalogTable;
+
 use crate::inspect::internal_name;
 use crate::stream::{TopN, node_of};
 

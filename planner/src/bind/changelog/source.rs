@@ -15,6 +15,7 @@ use std::sync::Arc;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SINK_PARALLELISM, SourceMode};
 use rainstorm_core::graph::{ScanChanges, ScanRequest};
 use sqlparser::ast;
@@ -22,7 +23,6 @@ use sqlparser::tokenizer::Span;
 
 use super::columns;
 use crate::bind::Binder;
-use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::inspect::{describe, origin_metadata, varying_metadata};
 use crate::settings::RuntimeMode;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
 
 use crate::Planner;
+use crate::context::Session;
 use crate::error::SqlErrors;
-use crate::script::{Script, Step};
-use crate::session::Session;
+use crate::steps::{Script, Step};
 
 const TABLES: &str = "
     CREATE TABLE l (
@@ -21,8 +21,8 @@ fn plan(sql: &str) -> Result<Vec<Step>, SqlErrors> {
     let planner = Planner::new(&clock);
     let mut session = Session::default();
     let script = |text: &str| Script { text: text.to_owned(), ..Script::default() };
-    planner.plan(&mut session, &script(TABLES))?;
-    planner.plan(&mut session, &script(sql))
+    planner.plan_steps(&mut session, &script(TABLES))?;
+    planner.plan_steps(&mut session, &script(sql))
 }
 
 #[track_caller]

@@ -13,8 +13,8 @@ use sqlparser::ast::{
 };
 
 use super::steps::{Split, Step, is_argument, split};
+use crate::context::QueryContext;
 use crate::resolve::is_unexpanded;
-use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::visit::visit_mut;
 

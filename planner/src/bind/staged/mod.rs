@@ -32,9 +32,9 @@ use sqlparser::tokenizer::Span;
 
 use self::steps::{Input, Step};
 use super::bind_expression;
+use crate::context::{QueryContext, Session};
 use crate::inspect::free_name;
 use crate::parse::call;
-use crate::session::{QueryContext, Session};
 
 /// The number of characters of the last step that plans and messages show.
 const SHOWN_CHARACTERS: usize = 60;

@@ -8,8 +8,8 @@ use rainstorm_functions::{argument_column, is_non_deterministic, step_column};
 use sqlparser::ast::{Expr, FunctionArguments, Ident, Value, VisitorMut};
 
 use crate::bind::probe::Probes;
+use crate::context::QueryContext;
 use crate::resolve::{expansion, is_unexpanded};
-use crate::session::QueryContext;
 use crate::visit::visit_mut;
 
 /// A step is at most this many levels deep.

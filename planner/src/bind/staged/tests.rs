@@ -5,9 +5,9 @@ use std::sync::Arc;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
 
 use crate::Planner;
+use crate::context::Session;
 use crate::explain::{graph_text, plan_text};
-use crate::script::{Script, Step};
-use crate::session::Session;
+use crate::steps::{Script, Step};
 
 const DEFINITIONS: &str = "
     CREATE TABLE t (s STRING, n INT, b BOOLEAN, ts TIMESTAMP(3))
@@ -20,7 +20,7 @@ fn planned(mode: &str, sql: &str) -> Result<String, String> {
     let plan = move || {
         let clock: ClockRef = Arc::new(SimulatedClock::new(0));
         let script = Script { text, ..Script::default() };
-        let steps = Planner::new(&clock).plan(&mut Session::default(), &script);
+        let steps = Planner::new(&clock).plan_steps(&mut Session::default(), &script);
         Ok(match steps.map_err(|errors| errors.to_string())?.last() {
             Some(Step::Batch { query, .. }) => plan_text(&query.plan),
             Some(Step::Job(job)) => graph_text(&job.graph),

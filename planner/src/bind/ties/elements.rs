@@ -16,8 +16,8 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 
 use crate::bind::inherited_order::{RowOrder, inherit_order, shows_order};
+use crate::context::QueryContext;
 use crate::inspect::internal_name;
-use crate::session::QueryContext;
 use crate::visit::Rewrite as _;
 
 /// Sorts the rows of each correlated UNNEST whose order is shown.

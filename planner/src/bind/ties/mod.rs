@@ -25,8 +25,9 @@ use datafusion::logical_expr::{
 use rainstorm_functions::{Registry, sql_name};
 
 pub(crate) use self::position::{Found, Position, schemas_of};
-use crate::catalog::CatalogTable;
-use crate::session::QueryContext;
+use rainstorm_catalog::CatalogTable;
+
+use crate::context::QueryContext;
 use crate::stream::{
     Pinned, TimeColumn, column_of, node_of, rank_bound, time_in, times_of, unaliased,
 };

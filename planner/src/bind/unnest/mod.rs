@@ -19,7 +19,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::WITH_ORDINALITY;
 use sqlparser::ast::{Expr as SqlExpr, Ident, TableAlias, TableAliasColumnDef, TableFactor};
 
-use crate::session::QueryContext;
+use crate::context::QueryContext;
 
 const ELEMENT: &str = "element";
 const ORDINALITY: &str = "ordinality";

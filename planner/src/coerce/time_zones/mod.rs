@@ -19,7 +19,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::Zone;
 
 pub(crate) use self::casts::{cast_in_zone, converts_instants};
-use crate::session::QueryContext;
+use crate::context::QueryContext;
 use crate::walk::walk;
 
 /// Applies the rule that precedes DataFusion's coercion.

@@ -1,11 +1,11 @@
 //! Lowers the option that gives a table only the net changes of each checkpoint.
 
 use datafusion::error::Result;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::options::SINK_CHANGES;
 use rainstorm_core::graph::{ChangelogMode, NetChangesSpec, OperatorSpec};
 
 use super::upsert::is_in_key_order;
-use crate::catalog::TableDefinition;
 use crate::lower::Lowering;
 use crate::lower::flow::FlowId;
 use crate::lower::relation::Relation;
@@ -21,7 +21,7 @@ impl Lowering<'_> {
         table: &TableDefinition,
         key: &[usize],
     ) -> Result<Vec<FlowId>> {
-        let is_sink = TableDefinition::is_target_of_sink(&table.name);
+        let is_sink = table.is_sink_output();
         let is_wanted = match table.options.get(SINK_CHANGES.key) {
             Some(changes) => changes.trim().eq_ignore_ascii_case("net"),
             None => {

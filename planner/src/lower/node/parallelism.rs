@@ -1,10 +1,10 @@
 //! Applies `scan.parallelism` and `sink.parallelism`.
 
 use datafusion::error::Result;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::{SCAN_PARALLELISM, SINK_PARALLELISM, parallelism_of};
 use rainstorm_core::option::OptionSpec;
 
-use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, Port};

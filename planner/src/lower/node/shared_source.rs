@@ -16,6 +16,7 @@ use datafusion::common::{DFSchema, internal_datafusion_err, plan_err};
 use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::{
     CONTROL_COLUMNS, DEAD_LETTER_TABLE, ErrorPolicy, ON_ERROR, SharedTable, TableLayout,
     accepted_options,
@@ -27,7 +28,6 @@ use rainstorm_core::graph::{
 use rainstorm_core::option::metadata_field_name;
 
 use super::scan::{read_schema, source_spec, watermark};
-use crate::catalog::TableDefinition;
 use crate::inspect::{check_source, source_options};
 use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::scan_site::ScanSite;

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::{TableDefinition, lines_sink_of, sink_of, stored_sink_of};
 use rainstorm_core::OperatorId;
-use rainstorm_core::connector::{SINK_PARALLELISM, SinkMode, data_identity, named};
+use rainstorm_core::connector::{SINK_PARALLELISM, SinkMode, named};
 use rainstorm_core::graph::{
-    BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, OverwriteClause, SinkRequest, SinkSpec,
-    SinkTarget, SourceSpec,
+    BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, OverwriteClause, SinkSpec, SinkTarget,
+    SourceSpec,
 };
 use rainstorm_core::semantics::SemanticsVersion;
 
-use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::inspect::{check_sink, describe};
 use crate::lower::Lowering;
@@ -207,9 +207,7 @@ impl Lowering<'_> {
             it.declaration().options().iter().any(|it| it.matches("changelog.column"))
         });
         let help = match mode {
-            _ if table.table_catalog().is_some()
-                && TableDefinition::is_target_of_sink(&table.name) =>
-            {
+            _ if table.table_catalog().is_some() && table.is_sink_output() => {
                 "name the columns that identify a row: CREATE SINK … FROM … PRIMARY KEY (column, …)"
             }
             SinkMode::Upsert => "declare a PRIMARY KEY … NOT ENFORCED",
@@ -300,48 +298,6 @@ fn message_key(table: &TableDefinition) -> Vec<usize> {
 /// Returns the changes that a table accepts, or `None` if it is not writable.
 fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
     Ok(table.lines().map(|_| SinkMode::Changelog).or(describe(table)?.sink))
-}
-
-/// Returns the sink of an append-only table.
-pub(in crate::lower) fn sink_of(
-    table: &TableDefinition,
-    overwrite: Option<&OverwriteClause>,
-) -> SinkSpec {
-    let mut options = table.connector_options();
-    SinkRequest::update(&mut options.options, |sink| {
-        sink.data_identity = data_identity(&table.connector, &table.options);
-        sink.overwrite = overwrite.cloned().unwrap_or_default();
-    });
-    SinkSpec {
-        id: OperatorId(0),
-        table: table.name.clone(),
-        target: SinkTarget::Connector {
-            connector: table.connector.clone(),
-            options: options.options,
-            overwrite: overwrite.is_some(),
-            partition_by: options.partition_by,
-            primary_key: options.primary_key,
-        },
-        // Use the table's schema, which may be NOT NULL where the query's is nullable.
-        schema: options.table_schema,
-        changelog: ChangelogMode::AppendOnly,
-        upsert_key: None,
-    }
-}
-
-/// Returns the sink that appends to a table what it stores: its rows, or the lines of its changelog.
-pub(crate) fn stored_sink_of(table: &TableDefinition) -> SinkSpec {
-    lines_sink_of(table, None)
-}
-
-/// Returns the sink of a table's lines. The sink of an upsert table knows the key, which compaction
-/// needs.
-fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
-    let Some(mut lines) = table.lines() else { return sink_of(table, overwrite) };
-    if table.has_upserts() {
-        lines.primary_key.clone_from(&table.primary_key);
-    }
-    sink_of(&lines, overwrite)
 }
 
 /// Returns the kind of output that an INSERT needs. It is final rows if the table is append-only or

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Distinct, LogicalPlan};
+use rainstorm_catalog::stored_sink_of;
+use rainstorm_catalog::{CatalogTable, ROW_ID, TableDefinition};
 use rainstorm_core::connector::timeline::{Definition, ManagedSink};
 use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget};
 
-use super::sink::stored_sink_of;
 use super::upsert::is_in_key_order;
-use crate::catalog::{CatalogTable, ROW_ID, TableDefinition};
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowId, Port};
 use crate::stream::{ChangelogNormalize, Derived, Normalization, StateTtl, column_of, node_of};

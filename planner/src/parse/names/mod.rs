@@ -4,16 +4,14 @@
 //! `public`. A statement's other names are then looked up on the search path. Later phases and stored
 //! definitions therefore know neither schemas nor the search path.
 //!
-//! - `tables`: finds the names in a query
-//! - `statements`: finds them in a statement
+//! - `statements`: finds the names in a statement
 //! - `text`: changes the names in the text of a query
 
 mod statements;
-mod tables;
 mod text;
 
 pub(crate) use self::statements::each_name;
-pub(crate) use self::tables::{
+pub(crate) use self::text::{Qualified, qualified_text, renamed_text};
+pub(crate) use rainstorm_catalog::syntax::tables::{
     Place, WINDOW_FUNCTIONS, each_table, is_external, is_own_catalog, joined, window_function,
 };
-pub(crate) use self::text::{Qualified, qualified_text, renamed_text};

@@ -1,9 +1,11 @@
 //! Finds the names of tables and views in a statement. The matches have no wildcards, so that a new
 //! statement does not compile until it is listed here.
 
+use rainstorm_catalog::syntax::tables::{
+    Place, Visit, each_table, each_table_after, each_table_in,
+};
 use sqlparser::ast::{Ident, With};
 
-use super::tables::{Place, Visit, each_table, each_table_after, each_table_in};
 use crate::statement::{
     CatalogCommand, CreateTable, CreateView, Drop, ExternalCommand, Granted, IndexCommand, Insert,
     Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,

@@ -11,7 +11,7 @@ fn check_warning(text: &str, expected: Option<&str>) {
     let warnings: Vec<_> = steps.into_iter().filter_map(warning).collect();
     assert_eq!(warnings.len(), expected.iter().count(), "{text}: {warnings:?}");
     assert!(expected.is_none_or(|part| warnings[0].contains(part)), "{text}: {warnings:?}");
-    let findings = planner().check(&Session::default(), &script(text));
+    let findings = planner().findings(&Session::default(), &script(text));
     let found = findings.iter().filter(|finding| warnings.contains(&finding.message));
     assert_eq!(found.count(), warnings.len(), "{text}: {findings:?}");
 }

@@ -18,7 +18,7 @@ fn cancelled_planning_stops_within_a_statement_and_changes_nothing() {
     };
     let views: String = (1..=40).map(doubled).collect();
     session.catalog =
-        planner().catalog(&format!("CREATE VIEW v0 AS SELECT 1 AS x; {views}")).unwrap();
+        planner().definitions(&format!("CREATE VIEW v0 AS SELECT 1 AS x; {views}")).unwrap();
     let before = session.clone();
     let (cancelled, calls) = (Arc::new(AtomicBool::new(false)), RefCell::new(0));
     let cancel_at_select = |_| {
@@ -27,7 +27,7 @@ fn cancelled_planning_stops_within_a_statement_and_changes_nothing() {
         cancelled.store(*calls.borrow() == 3, Ordering::Relaxed);
     };
     let text = script("SET 'parallelism.default' = '3'; SELECT x FROM v40");
-    let errors = planner().plan_cancellable(&mut session, &text, &cancelled, &cancel_at_select);
+    let errors = planner().plan_script(&mut session, &text, &cancelled, &cancel_at_select);
     assert_eq!(errors.unwrap_err().0[0].code, SqlErrorCode::Cancelled);
     assert_eq!(session, before);
     plan(&mut session, "SELECT x FROM v1").expect("the cancellation ends with its script");
@@ -40,7 +40,7 @@ fn each_statement_has_the_timeout_that_is_set_before_it() {
     let announced = RefCell::new(Vec::new());
     let begin = |timeout| announced.borrow_mut().push(timeout);
     let steps = planner()
-        .plan_cancellable(&mut Session::default(), &script(text), &Arc::default(), &begin)
+        .plan_script(&mut Session::default(), &script(text), &Arc::default(), &begin)
         .unwrap();
     let five = Some(Duration::from_secs(5));
     assert_eq!(announced.into_inner(), [None, None, None, five, None, None]);

@@ -12,10 +12,10 @@ fn a_function_outlives_those_it_was_written_with() {
          DROP FUNCTION f;",
     )
     .expect("plans");
-    let script = session.catalog.to_script();
-    let restored = planner().catalog(&script).expect("restores");
+    let script = crate::to_script(&session.catalog);
+    let restored = planner().definitions(&script).expect("restores");
     assert_eq!(restored.unreadable().count(), 0, "{script}");
-    assert_eq!(restored.to_script(), script);
+    assert_eq!(crate::to_script(&restored), script);
     plan(&mut session, "SELECT g(2)").expect("plans");
     check_errors(
         &mut session,
@@ -29,9 +29,9 @@ fn a_definition_that_means_nothing_any_more_is_kept_as_text() {
     let script = "CREATE FUNCTION `g`(`x` INT) RETURNS INT\nRETURN f(x) * 2;\n\n\
                   CREATE TABLE `t` (\n  `a` INT\n)\nWITH (\n  'connector' = 'print'\n);\n\n\
                   CREATE TABLE `u` (\n  `a` INTT\n)\nWITH (\n  'connector' = 'print'\n);\n\n";
-    let catalog = planner().catalog(script).expect("restores");
+    let catalog = planner().definitions(script).expect("restores");
     assert!(catalog.relation("t").is_some());
-    assert_eq!(catalog.to_script(), script);
+    assert_eq!(crate::to_script(&catalog), script);
     let mut session = Session { catalog, ..Session::default() };
     check_errors(
         &mut session,
@@ -44,7 +44,7 @@ fn a_definition_that_means_nothing_any_more_is_kept_as_text() {
     plan(&mut session, "DROP FUNCTION g; CREATE TABLE u WITH ('connector' = 'print') LIKE t")
         .expect("plans");
     assert_eq!(session.catalog.unreadable().count(), 0);
-    assert!(planner().catalog("SELECT 1").is_err());
+    assert!(planner().definitions("SELECT 1").is_err());
 }
 
 #[test]
@@ -66,7 +66,9 @@ fn what_is_wrong_in_a_view_names_the_view() {
     check(&table("c INT"), "view 'v': there is no column 'a'");
     check(&table("a BOOLEAN"), "view 'v': cannot compute BOOLEAN + BIGINT");
     check("DROP TABLE t", "view 'v': there is no table or view 't'");
-    planner().catalog(&session.catalog.to_script()).expect("a broken view is still read back");
+    planner()
+        .definitions(&crate::to_script(&session.catalog))
+        .expect("a broken view is still read back");
 }
 
 #[test]
@@ -74,7 +76,7 @@ fn a_stored_catalog_keeps_dialects_and_time_zones() {
     let mut session = Session::default();
     plan(&mut session, "CREATE FUNCTION f(s STRING) RETURNS STRING RETURN CONCAT('a', s)")
         .expect("plans");
-    assert!(session.catalog.to_script().starts_with("CREATE"), "this is still version 1");
+    assert!(crate::to_script(&session.catalog).starts_with("CREATE"), "this is still version 1");
     plan(
         &mut session,
         "SET 'table.sql-dialect' = 'flink'; SET 'table.local-time-zone' = 'Asia/Tokyo';
@@ -85,10 +87,10 @@ fn a_stored_catalog_keeps_dialects_and_time_zones() {
          CREATE FUNCTION h(s STRING) RETURNS STRING RETURN g(s);",
     )
     .expect("plans");
-    let script = session.catalog.to_script();
+    let script = crate::to_script(&session.catalog);
     assert!(script.starts_with("-- rainstorm catalog 2\n"), "{script}");
     assert!(script.contains("WITH ('sql-dialect' = 'flink', 'local-time-zone' = 'Asia/Tokyo') AS"));
-    let restored = planner().catalog(&script).expect("restores");
+    let restored = planner().definitions(&script).expect("restores");
     assert_eq!(restored.unreadable().count(), 0, "{script}");
-    assert_eq!(restored.to_script(), script);
+    assert_eq!(crate::to_script(&restored), script);
 }

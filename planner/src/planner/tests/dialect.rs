@@ -145,7 +145,7 @@ fn types_are_described_as_they_are_declared() {
          WITH ('connector' = 'print')",
     )
     .expect("plans");
-    let script = session.catalog.to_script();
+    let script = crate::to_script(&session.catalog);
     let expected = "CREATE TABLE `t` (
   `a` VARCHAR(10),
   `b` CHAR(2) NOT NULL,
@@ -156,7 +156,7 @@ fn types_are_described_as_they_are_declared() {
   `g` VARBINARY(4)
 )";
     assert!(script.starts_with(expected), "{script}");
-    assert_eq!(planner().catalog(&script).expect("restores").to_script(), script);
+    assert_eq!(crate::to_script(&planner().definitions(&script).expect("restores")), script);
 }
 
 #[test]

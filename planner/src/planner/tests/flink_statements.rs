@@ -8,7 +8,7 @@ const TABLE: &str = "CREATE TABLE Orders (id INT, s STRING, ts TIMESTAMP(3))
 
 fn planned(sql: &str) -> Result<Vec<Step>, SqlErrors> {
     let script = Script { text: format!("{TABLE}{sql}"), ..Script::default() };
-    planner().plan(&mut Session::default(), &script)
+    planner().plan_steps(&mut Session::default(), &script)
 }
 
 #[test]

@@ -65,9 +65,9 @@ fn a_path_in_a_hint_is_relative_to_the_script() {
 #[test]
 fn a_view_keeps_its_hints_in_its_text() {
     let mut session = session();
-    let script = session.catalog.to_script();
+    let script = crate::to_script(&session.catalog);
     assert!(script.contains("numbers /*+ OPTIONS('number-of-rows' = '7') */"), "{script}");
-    session.catalog = planner().catalog(&script).expect("restores");
+    session.catalog = planner().definitions(&script).expect("restores");
     assert_eq!(options(&mut session, "SELECT * FROM few"), ["number-of-rows=7"]);
 }
 

@@ -21,7 +21,8 @@ fn an_index_is_listed_and_reaches_the_scans_of_its_relation() {
         "CREATE INDEX ON t (b, a); CREATE INDEX ON t USING btree (b, a);
          CREATE INDEX IF NOT EXISTS ON t (b, a); CREATE INDEX IF NOT EXISTS by_n ON t (a)",
     );
-    session.catalog = planner().catalog(&session.catalog.to_document()).unwrap();
+    session.catalog =
+        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
     check_rows(
         &mut session,
         "SHOW INDEXES",

@@ -36,7 +36,7 @@ fn script(text: &str) -> Script {
 }
 
 fn plan(session: &mut Session, text: &str) -> Result<Vec<Step>, SqlErrors> {
-    planner().plan(session, &script(text))
+    planner().plan_steps(session, &script(text))
 }
 
 #[track_caller]
@@ -73,11 +73,11 @@ const TABLES: &str = "
 fn definitions_survive_their_own_text() {
     let mut session = Session::default();
     plan(&mut session, TABLES).expect("plans");
-    let script = session.catalog.to_script();
+    let script = crate::to_script(&session.catalog);
     assert_eq!(script.matches("CREATE ").count(), 3);
     assert!(script.contains("'path' = 'file:///home/u/flights7.json'"), "{script}");
-    let restored = planner().catalog(&script).expect("restores");
-    assert_eq!(restored.to_script(), script);
+    let restored = planner().definitions(&script).expect("restores");
+    assert_eq!(crate::to_script(&restored), script);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn temporary_things_come_first_and_go_alone() {
     plan(&mut session, "CREATE TEMPORARY TABLE flights (a INT) WITH ('connector' = 'print')")
         .expect("plans");
     assert_eq!(session.table("flights").unwrap().connector, "print");
-    assert!(!session.catalog.to_script().contains("TEMPORARY"));
+    assert!(!crate::to_script(&session.catalog).contains("TEMPORARY"));
     plan(&mut session, "DROP TEMPORARY TABLE flights").expect("drops");
     assert_eq!(session.table("flights").unwrap().connector, "filesystem");
     check_errors(

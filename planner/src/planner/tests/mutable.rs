@@ -4,8 +4,8 @@ use rainstorm_core::connector::timeline::{Following, Reads};
 
 use super::timeline::{followings, job_of, marks, run, session_with, sink_of};
 use super::*;
-use crate::script::{ViewAction, ViewStep};
 use crate::settings::TimelineUse;
+use crate::steps::{ViewAction, ViewStep};
 
 const DEFINITIONS: &str = "
     CREATE TABLE t (id INT, v BIGINT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
@@ -46,7 +46,8 @@ fn a_view_describes_its_served_build_until_the_new_one_is_served() {
     let mut session = session_with(TimelineUse::Writes, DEFINITIONS);
     let before = session.table("positive").unwrap().managed();
     plan(&mut session, "UPDATE t SET v = 1").unwrap();
-    session.catalog = planner().catalog(&session.catalog.to_document()).unwrap();
+    session.catalog =
+        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
     assert!(session.table("t").unwrap().is_mutable());
     assert_eq!(session.table("positive").unwrap().managed(), before);
     let next = sink_of(&job_of(&session, "positive")).relation;

@@ -19,7 +19,7 @@ impl Files {
         if plan(&mut self.session, sql).is_err() {
             return false;
         }
-        let (stored, files) = self.stored.next(&before, &self.session.catalog);
+        let (stored, files) = self.stored.next(&before, &self.session.catalog, crate::Form::Typed);
         self.written += files.head.len() + files.pages.iter().map(|it| it.1.len()).sum::<usize>();
         self.pages.extend(files.pages);
         self.pages.retain(|name, _| !files.obsolete.contains(name));
@@ -33,7 +33,10 @@ impl Files {
         assert_eq!(names.len(), self.pages.len(), "a page is left over");
         let pages: Vec<_> = names.iter().map(|name| self.pages[name].clone()).collect();
         let (catalog, stored) = planner().stored_catalog(&self.head, &pages).unwrap();
-        assert_eq!(catalog.to_document(), self.session.catalog.to_document());
+        assert_eq!(
+            crate::to_document(&catalog, crate::Form::Typed),
+            crate::to_document(&self.session.catalog, crate::Form::Typed)
+        );
         (self.session.catalog, self.stored) = (catalog, stored);
     }
 
@@ -89,7 +92,7 @@ fn the_bytes_of_a_change_do_not_grow_with_the_catalog() {
 #[test]
 fn a_head_is_not_mistaken_for_the_whole_catalog() {
     let files = Files::with_views(100);
-    let error = planner().catalog(&files.head).unwrap_err().to_string();
+    let error = planner().definitions(&files.head).unwrap_err().to_string();
     assert!(error.contains("most of its objects are in other files"), "{error}");
     let error = planner().stored_catalog(&files.head, &[String::new()]).unwrap_err().to_string();
     assert!(error.contains("is not a page of this catalog"), "{error}");

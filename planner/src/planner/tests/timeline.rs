@@ -29,7 +29,7 @@ pub(super) fn run(session: &mut Session, text: &str) -> Vec<Step> {
     let steps = plan(session, text).unwrap_or_else(|errors| panic!("{text}: {errors}"));
     for step in &steps {
         if let Step::View(step) = step
-            && let crate::script::ViewAction::Build(build) = step.action
+            && let crate::steps::ViewAction::Build(build) = step.action
         {
             let view = session.table(&step.name).unwrap();
             let mut record = view.materialization().unwrap();
@@ -77,7 +77,7 @@ pub(super) fn job_of(session: &Session, name: &str) -> JobGraph {
     let view = session.table(name).unwrap();
     let record = view.materialization().unwrap();
     let (catalog, insert) = record.ticked_job(view, &session.catalog, &BTreeMap::new());
-    let catalog = planner().catalog(&catalog.to_script()).unwrap();
+    let catalog = planner().definitions(&crate::to_script(&catalog)).unwrap();
     let settings = crate::settings::Settings::of_view(&record.settings, TimelineUse::Reads);
     let mut session = Session { catalog, settings: settings.unwrap(), ..Session::default() };
     let Some(Step::Job(job)) = run(&mut session, &insert).pop() else { panic!("no job") };

@@ -23,7 +23,7 @@ use sqlparser::ast::Ident;
 
 use self::parse::Literal;
 use super::{StatementText, Value};
-use crate::session::Session;
+use crate::context::Session;
 use crate::statement::Insert;
 
 /// What INSERTs have in common if they differ only in their rows: the names of the table and the

@@ -13,13 +13,14 @@ mod parse;
 
 use std::sync::Arc;
 
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::{StatementText, Value};
-use crate::catalog::TableDefinition;
-use crate::session::Session;
+use crate::compat;
+use crate::context::Session;
 
 /// A query of the form of a lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +63,7 @@ pub struct Shape {
 #[non_exhaustive]
 pub struct Target {
     /// The view.
-    pub view: Arc<TableDefinition>,
+    pub view: Arc<compat::catalog::TableDefinition>,
     /// The files of its served build. Their first column is the row kind.
     pub files: TableOptions,
     /// The view's column for each column of the result.
@@ -110,14 +111,15 @@ impl Shape {
     /// Resolves its names. Returns `None` unless it compares nothing or exactly the key of an updating
     /// materialized view, and each name can have only one meaning.
     #[must_use]
-    pub fn target(&self, session: &Session) -> Option<Target> {
+    pub fn target(&self, session: &compat::session::Session) -> Option<Target> {
+        let session = &Session::from(session);
         let view = session.table(session.full_name(&self.view, None)?)?;
         view.materialization()?.served?;
         let files = Some(view.served_files()).filter(|files| !files.primary_key.is_empty())?;
         let (columns, compared) = self.columns_in(view)?;
         let key = view.physical_indices(&view.primary_key);
         let key = if compared.is_empty() { Vec::new() } else { positions(&key, &compared)? };
-        Some(Target { view: Arc::clone(view), files, columns, key })
+        Some(Target { view: Arc::new((&**view).into()), files, columns, key })
     }
 
     /// Resolves its names. Returns `None` unless each can have only one meaning, and it compares

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{Expr as PlannedExpr, LogicalPlan, LogicalPlanBuilder};
+use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::{Expr, Query, Spanned};
 
 use super::constraints::always_generated;
@@ -19,8 +20,8 @@ use super::returning::carried_name;
 use super::syntax::{add_transient, as_target, assignments, named, query_of};
 use crate::analyzer::{coerce, prepare, seal_pinned};
 use crate::bind::RowOrder;
-use crate::catalog::TableDefinition;
 use crate::check::types::check_constants;
+use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlErrors, unsupported};
 use crate::execution::Engine;
@@ -30,7 +31,6 @@ use crate::query::mode::{Inputs, Planned, choose};
 use crate::query::system;
 use crate::rejects::Rejects;
 use crate::resolve::{Target, check_no_aggregates, resolve_assigned};
-use crate::session::QueryContext;
 use crate::settings::RuntimeMode;
 use crate::statement::{Identity, Verb, Write};
 use crate::types::identifier_sql;
@@ -55,7 +55,7 @@ pub(super) fn plan(
     let context = QueryContext { session: &session, ..context };
     let (names, values): (Vec<_>, Vec<_>) = assignments(context, write, table)?.into_iter().unzip();
     check_no_aggregates(context, &values, "SET")?;
-    let identities = table.identities();
+    let identities = table.constraints.identities.clone();
     if let Some(name) = names.iter().find(|name| identities.get(*name) == Some(&Identity::Always)) {
         return Err(always_generated(name, write.table.span).into());
     }

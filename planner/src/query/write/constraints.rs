@@ -5,19 +5,19 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_catalog::TableDefinition;
+use rainstorm_catalog::syntax::pin::Pin;
 use sqlparser::ast::SetExpr;
 use sqlparser::tokenizer::Span;
 
 use crate::analyzer::analyze_expression;
 use crate::bind::bind_expression;
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
 use crate::lower::physical;
-use crate::parse::pin::Pin;
 use crate::resolve::{parse_constraint, resolve_expression, written_columns};
-use crate::session::QueryContext;
 use crate::statement::{Identity, Insert, is_default};
 
 /// Binds the stored SQL of a CHECK to the physical columns of its table.
@@ -57,7 +57,7 @@ pub(super) fn generated_columns(
     resolved: &Insert,
 ) -> Result<Vec<usize>, SqlError> {
     let (written, mut generated) = (written_columns(table, resolved), Vec::new());
-    for (name, identity) in table.identities() {
+    for (name, identity) in table.constraints.identities.clone() {
         let position = written.iter().position(|column| *column == name);
         let defaults: Vec<bool> = match (position, &*insert.source.body) {
             (None, _) => vec![true],

@@ -27,15 +27,16 @@ use self::source::Source;
 pub(crate) use self::source::check_default;
 pub(crate) use self::syntax::{assignments, parameter_query, returning_query};
 pub(crate) use self::with::plan_writing_with;
+use rainstorm_catalog::{RelationKind, TableDefinition};
+
 use super::mode::Planned;
 use super::{BATCH_PLAN, Explained, job_graph};
-use crate::catalog::{RelationKind, TableDefinition};
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::explain::plan_text;
 use crate::resolve::resolve_insert;
-use crate::script::JobPlan;
-use crate::session::QueryContext;
 use crate::statement::{Insert, OnConflict, Verb, Write};
+use crate::steps::JobPlan;
 use crate::write::{WriteKind, WritePlan};
 
 /// A planned statement.
@@ -213,7 +214,13 @@ impl BoundWrite {
         let columns = table.physical_columns().enumerate();
         let required = columns.filter(|(index, it)| !it.nullable || storage.key.contains(index));
         let check = |(name, sql): (String, String)| Ok((name, bind_check(context, table, &sql)?));
-        let checks = table.checks().into_iter().map(check).collect::<Result<_, SqlErrors>>()?;
+        let checks = table
+            .constraints
+            .checks
+            .clone()
+            .into_iter()
+            .map(check)
+            .collect::<Result<_, SqlErrors>>()?;
         let plan = WritePlan {
             kind,
             checks,
@@ -283,7 +290,7 @@ fn check_conflict(
         && key.iter().all(|known| columns.iter().any(|column| same(column, known)));
     let is_named = constraint
         .as_ref()
-        .is_none_or(|it| same(it, &format!("{}_pkey", crate::catalog::short_name(name))));
+        .is_none_or(|it| same(it, &format!("{}_pkey", rainstorm_catalog::short_name(name))));
     if is_named && (columns.is_empty() || is_key) {
         return Ok(());
     }

@@ -7,17 +7,17 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef};
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::postgres::label::Label;
 use sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr, Spanned, VisitorMut};
 
 use super::change::in_batch_mode;
 use super::syntax::{add_transient, as_target, named, query_of};
-use crate::catalog::TableDefinition;
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrors, unsupported};
 use crate::query::batch::BatchPlan;
 use crate::query::labels::label_query;
 use crate::resolve::{check_no_aggregates, resolve_result};
-use crate::session::QueryContext;
 use crate::statement::Write;
 use crate::visit::visit_mut;
 use crate::write::Transient;

@@ -6,16 +6,18 @@ use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Expr;
 
 use super::change::in_batch_mode;
 use crate::bind::RowOrder;
-use crate::catalog::{Column, TableDefinition};
+use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::execution::Engine;
 use crate::lower::{Coverage, Lowering, physical};
+use crate::metadata_columns::MetadataColumns as _;
 use crate::parse::snippet;
 use crate::prepared::insert::{Fill, Shape, ValuesPlan};
 use crate::query::assign::{Assigned, omitted, to_column};
@@ -26,9 +28,8 @@ use crate::query::system;
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::{resolve_insert, written_columns};
 use crate::rewrite::{Optimization, rewrite};
-use crate::script::{JobPlan, QueryOutput};
-use crate::session::QueryContext;
 use crate::statement::{Insert, is_plain_values};
+use crate::steps::{JobPlan, QueryOutput};
 use crate::stream::Results;
 use crate::types::{coarser_unit, declared_length};
 
@@ -173,7 +174,7 @@ pub(super) fn values_plan(
     };
     let resolved = resolve_insert(context, &head).ok()?;
     let names = written_columns(table, &resolved);
-    if table.identities().keys().any(|name| names.contains(&name.as_str())) {
+    if table.constraints.identities.clone().keys().any(|name| names.contains(&name.as_str())) {
         return None;
     }
     let columns = table.physical_columns().map(|column| {

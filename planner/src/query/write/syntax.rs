@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
+use rainstorm_catalog::{Column, Relation, TableDefinition, undeclared};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::semantics::Dialect;
@@ -11,11 +12,10 @@ use sqlparser::ast::{
     ObjectName, ObjectNamePart, Query, Select, SelectItem, SetExpr, Spanned, Value,
 };
 
-use crate::catalog::{Column, Relation, TableDefinition, undeclared};
+use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::parse::snippet;
 use crate::resolve::{fill_default, resolve_insert};
-use crate::session::{QueryContext, Session};
 use crate::statement::{Insert, Verb, Write};
 use crate::types::identifier_sql;
 use crate::write::Transient;
@@ -81,7 +81,7 @@ pub(super) fn add_rows(
         connector: DEFAULT_CONNECTOR.to_owned(),
         options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         temporary: true,
-        comment: None,
+        ..TableDefinition::default()
     })));
 }
 

@@ -6,18 +6,18 @@
 use std::ops::ControlFlow;
 
 use arrow::datatypes::DataType;
+use rainstorm_catalog::FunctionDefinition;
+use rainstorm_catalog::syntax::pin::{Pin, has_pin, of_caller};
 use sqlparser::ast::{
     CeilFloorKind, DateTimeField, Expr, Function, Ident, ObjectNamePart, Spanned, Visit, VisitorMut,
 };
 
 use super::dates::rewrite_rounding;
 use super::json::rewrite_json;
-use crate::catalog::FunctionDefinition;
+use crate::context::QueryContext;
 use crate::error::{SqlError, unsupported};
-use crate::parse::pin::{Pin, has_pin, of_caller};
 use crate::parse::{cast, named_type};
 use crate::resolve::expression::{plain_arguments, with_fields};
-use crate::session::QueryContext;
 use crate::visit::{visit_expressions, visit_mut};
 
 /// Operands with more nodes than this are not copied in a query.

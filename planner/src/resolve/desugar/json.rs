@@ -15,11 +15,11 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::parse::json::{Behavior, Clauses, JsonFunction, as_json_test};
 use crate::parse::{call, cast, custom_type, type_from_text};
 use crate::resolve::expression::plain_arguments;
-use crate::session::QueryContext;
 use crate::visit::change_expressions;
 
 /// The functions that the registry has only in their rewritten form, each with a function of the

@@ -1,5 +1,6 @@
 //! Finds the kind of each part of an expression, and translates the special forms of SQL.
 
+use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::postgres::{parse_interval_in, parse_interval_of_field};
 use sqlparser::ast::{
@@ -13,7 +14,6 @@ use super::floats::Purpose;
 use super::template::{literal, number, string, taken, text};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::interval::{length_of, of_parts};
-use crate::parse::pin::Pin;
 use crate::parse::{call, type_from_text};
 use crate::resolve::Resolver;
 use crate::resolve::kind::Kind;

@@ -37,13 +37,14 @@ use sqlparser::ast::{Expr, FormatClause, Query, UnaryOperator, VisitMut, Visitor
 pub(super) use self::names::column_name;
 pub(crate) use self::query::Target;
 pub(super) use self::select::{group_by_dependents, order_by_input};
+use rainstorm_catalog::syntax::pin::Pin;
+
 use self::signatures::signatures;
 use super::Resolver;
 use super::expression::is_built_in;
 use super::kind::Kind;
 use super::scope::Scope;
 use crate::parse::interval::length_of;
-use crate::parse::pin::Pin;
 use crate::visit::{visit_expressions, visit_mut};
 
 /// Returns whether PostgreSQL has a function that we translate.

@@ -1,6 +1,7 @@
 //! PostgreSQL's rules for whole clauses: the order of NULL, and the types of VALUES, of set
 //! operations and of assigned values.
 
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{
     Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause, OrderBy,
@@ -9,7 +10,6 @@ use sqlparser::ast::{
 };
 
 use super::template::{literal, number, string, taken};
-use crate::catalog::{Column, TableDefinition};
 use crate::parse::{call, cast, custom_type, snippet};
 use crate::resolve::Resolver;
 use crate::resolve::kind::Kind;

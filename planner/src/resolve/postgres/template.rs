@@ -8,10 +8,10 @@ use sqlparser::ast::{
     OrderByOptions, Value, VisitorMut,
 };
 
+use crate::context::QueryContext;
 use crate::parse::snippet;
 use crate::resolve::Resolver;
 use crate::resolve::expression::plain_arguments;
-use crate::session::QueryContext;
 use crate::visit::visit_mut;
 
 impl Resolver<'_> {

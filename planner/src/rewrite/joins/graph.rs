@@ -10,8 +10,8 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, Join, LogicalPlan, Operator, Projection, binary_expr,
 };
+use rainstorm_catalog::CatalogTable;
 
-use crate::catalog::CatalogTable;
 use crate::rewrite::expression::fallible::can_fail;
 use crate::stream::{Derived, JoinMethod, conditions};
 

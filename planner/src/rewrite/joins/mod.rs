@@ -21,8 +21,8 @@ use sqlparser::ast::{ObjectName, Query, Select, Visitor};
 
 use self::graph::{JoinGraph, continues_in};
 pub(super) use self::narrowing::narrow_joins;
+use crate::context::{QueryContext, Session};
 use crate::execution::Engine;
-use crate::session::{QueryContext, Session};
 use crate::stream::{Derived, Results, StateTtl, derive, node_of};
 use crate::visit::visit;
 use crate::walk::any_node;

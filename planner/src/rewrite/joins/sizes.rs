@@ -4,8 +4,8 @@
 use datafusion::common::JoinType;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator};
+use rainstorm_catalog::CatalogTable;
 
-use crate::catalog::CatalogTable;
 use crate::infer;
 use crate::stream::{Derived, column_of};
 

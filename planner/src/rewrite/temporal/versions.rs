@@ -10,10 +10,10 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Expr, Filter, LogicalPlan, LogicalPlanBuilder, SortExpr, TableScan, Window, lit,
 };
+use rainstorm_catalog::CatalogTable;
 use rainstorm_core::graph::ChangelogMode;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::CatalogTable;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::inspect::internal_name;
 use crate::stream::{

@@ -43,7 +43,7 @@ impl SessionsService for SessionApi {
         let changed =
             state.settings.changed().map(|(key, value)| (key.to_owned(), value.to_owned()));
         Ok(Response::new(proto::SessionState {
-            temporary_objects: state.temporary.to_script(),
+            temporary_objects: rainstorm_planner::to_script(&state.temporary),
             settings: changed.chain(state.settings.prepared_statements()).collect(),
         }))
     }
@@ -68,7 +68,7 @@ async fn restore(saved: proto::SessionState, planner: Planner) -> (SessionState,
     let (mut state, mut lost) = (SessionState::default(), Vec::new());
     let script = saved.temporary_objects;
     if !script.is_empty() {
-        let parse = move || planner.temporary_objects(&script).map_err(|errors| errors.to_string());
+        let parse = move || planner.restore_temporary(&script).map_err(|errors| errors.to_string());
         match planning_threads::on_thread(parse)
             .await
             .unwrap_or_else(|error| Err(error.to_string()))

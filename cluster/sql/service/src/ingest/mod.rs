@@ -17,12 +17,12 @@ use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::{
     Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, read_body,
 };
+use rainstorm_catalog::{Privilege, Relation, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::Needs;
-use rainstorm_planner::catalog::{Privilege, Relation, TableDefinition};
 use rainstorm_planner::user::name_of;
 use rainstorm_proto::session::append_reply::Refusal;
 use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat as WireFormat};

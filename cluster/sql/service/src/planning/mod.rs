@@ -12,6 +12,7 @@ use std::time::Duration;
 use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
+use rainstorm_catalog::{Catalog, Change, Namespace};
 use rainstorm_core::Error;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::storage::Storage;
@@ -23,11 +24,10 @@ use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
-use rainstorm_planner::catalog::{Catalog, Change, Namespace};
+use rainstorm_planner::context::Session;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::script::{JobPlan, Script, Step};
-use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::{ReadSettings, TimelineUse};
+use rainstorm_planner::steps::{JobPlan, Script, Step};
 use rainstorm_planner::transaction::{SETTING_PREFIX, TransactionLimits};
 use rainstorm_planner::user::{USER, User};
 use rainstorm_planner::{Accounts, Needs, Planner};
@@ -152,7 +152,8 @@ impl ScriptPlanner {
     pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()).in_cluster(timeline),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
+                .in_cluster(timeline, &node.members),
             sessions: Sessions::default(),
             users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
             clock: Arc::clone(&node.clock),
@@ -336,7 +337,7 @@ impl ScriptPlanner {
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, mut steps) = planned.await?;
         connect_moved_view(request, &session, &mut steps)?;
-        connect_sink(request, &mut steps)?;
+        connect_sink(request, &session, &mut steps)?;
         reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
@@ -357,7 +358,7 @@ impl ScriptPlanner {
             by_slots,
             adapts: session.settings.adapts(),
         });
-        let catalog = session.catalog.inherited_in_use().to_definitions();
+        let catalog = self.catalog.print(&session.catalog.inherited_in_use());
         Ok(Planned {
             definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,

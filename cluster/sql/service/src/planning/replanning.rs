@@ -9,8 +9,8 @@ use rainstorm_core::graph::JobGraph;
 use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::{Failure, PlanChoices};
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
-use rainstorm_planner::script::Step;
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
+use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 
 use super::ScriptPlanner;

@@ -16,8 +16,8 @@ use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
-use rainstorm_planner::script::JobPlan;
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
+use rainstorm_planner::steps::JobPlan;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 

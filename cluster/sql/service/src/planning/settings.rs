@@ -3,7 +3,7 @@
 use rainstorm_core::ErrorKind;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_jobs::Failure;
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::TimelineUse;
 
 /// The setting for the number of tasks per operator.

@@ -3,9 +3,8 @@
 use rainstorm_core::Error;
 use rainstorm_core::connector::timeline::ManagedSink;
 use rainstorm_core::graph::SinkTarget;
-use rainstorm_planner::catalog::TableDefinition;
-use rainstorm_planner::script::{Step, TimedStep};
-use rainstorm_planner::session::Session;
+use rainstorm_planner::context::Session;
+use rainstorm_planner::steps::{Step, TimedStep};
 use rainstorm_proto::client::ExecuteRequest;
 
 use crate::events::Stop;
@@ -42,7 +41,11 @@ pub(super) fn connect_moved_view(
 }
 
 /// Makes the job of a sink commit its checkpoints to the timeline, as that of a view does.
-pub(super) fn connect_sink(request: &ExecuteRequest, steps: &mut [TimedStep]) -> Result<(), Error> {
+pub(super) fn connect_sink(
+    request: &ExecuteRequest,
+    session: &Session,
+    steps: &mut [TimedStep],
+) -> Result<(), Error> {
     let relation = request.variables.get(SINK_VARIABLE);
     let Some(relation) = relation.filter(|_| request.variables.contains_key(VIEW_VARIABLE)) else {
         return Ok(());
@@ -54,7 +57,7 @@ pub(super) fn connect_sink(request: &ExecuteRequest, steps: &mut [TimedStep]) ->
         let Step::Job(job) = &mut timed.step else { continue };
         for sink in job.graph.stages.iter_mut().filter_map(|stage| stage.sink.as_mut()) {
             if let SinkTarget::Connector { options, .. } = &mut sink.target
-                && TableDefinition::is_target_of_sink(&sink.table)
+                && session.table(&sink.table).is_some_and(|table| table.is_sink_output())
             {
                 mark.add_to(options);
             }

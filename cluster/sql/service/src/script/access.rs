@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_catalog::{Change, Difference, Namespace};
 use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
-use rainstorm_planner::catalog::{Change, Difference, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::script::PipelineStep;
-use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
+use rainstorm_planner::steps::PipelineStep;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Job};
 

@@ -10,8 +10,8 @@ use rainstorm_core::connector::named;
 use rainstorm_core::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
-use rainstorm_planner::script::CreatedTable;
-use rainstorm_planner::script::{JobPlan, Step};
+use rainstorm_planner::steps::CreatedTable;
+use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::user::User;
 
 use super::ScriptRun;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_planner::catalog::Catalog;
+use rainstorm_catalog::Catalog;
 use rainstorm_planner::user::{Role, USER};
 use rainstorm_planner::{Accounts, Audience};
 use rainstorm_proto::client::execute_event::Event;

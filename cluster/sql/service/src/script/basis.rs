@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Difference, Namespace};
 use rainstorm_planner::Needs;
-use rainstorm_planner::catalog::{Catalog, Difference, Namespace};
 use rainstorm_planner::user::{Role, User};
 
 use crate::planning::{Planned, ScriptPlanner};

@@ -8,7 +8,7 @@ use rainstorm_core::Error;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::time::Zone;
 use rainstorm_filesystem::export::{Export, ExportSpec};
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Rows};
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::script::JobPlan;
+use rainstorm_planner::steps::JobPlan;
 use rainstorm_proto::client::Rows;
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;

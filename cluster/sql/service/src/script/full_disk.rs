@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rainstorm_core::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Error, ErrorKind};
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_sdfs::using_reserve;

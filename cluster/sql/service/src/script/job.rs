@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_jobs::JobState;
-use rainstorm_planner::script::JobPlan;
+use rainstorm_planner::steps::JobPlan;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{JobStarted, RowsFinished};
 use tokio::sync::mpsc;

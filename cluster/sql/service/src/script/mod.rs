@@ -72,7 +72,7 @@ use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::Accounts;
-use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
+use rainstorm_planner::steps::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;

@@ -8,13 +8,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Change, Namespace};
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::is_following;
 use rainstorm_filesystem::overlap;
-use rainstorm_planner::catalog::{Catalog, Change, Namespace};
-use rainstorm_planner::script::{Step, ViewAction, ViewStep};
+use rainstorm_planner::steps::{Step, ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 
 use super::{ScriptRun, Scripts};

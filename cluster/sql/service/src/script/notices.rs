@@ -5,7 +5,7 @@ use std::time::Duration;
 use rainstorm_base::time::Instant;
 use rainstorm_core::connector;
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::{ScriptRun, Scripts};

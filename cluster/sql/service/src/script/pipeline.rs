@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use futures::FutureExt as _;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::Error;
-use rainstorm_planner::catalog::TableDefinition;
-use rainstorm_planner::script::PipelineStep;
+use rainstorm_planner::steps::PipelineStep;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;

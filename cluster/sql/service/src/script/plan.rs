@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use rainstorm_jobs::JobState;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;

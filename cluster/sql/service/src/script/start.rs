@@ -12,7 +12,7 @@ use rainstorm_master::driver::JobRun;
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::scale::{Replan as _, Scalable, Scale};
-use rainstorm_planner::script::JobPlan;
+use rainstorm_planner::steps::JobPlan;
 use tokio::sync::mpsc;
 
 use super::{ScriptRun, is_durable};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rainstorm_core::Error;
 use rainstorm_core::time::Zone;
-use rainstorm_planner::script::{Subscription, SubscriptionOptions};
+use rainstorm_planner::steps::{Subscription, SubscriptionOptions};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::Access;
 

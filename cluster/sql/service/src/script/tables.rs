@@ -10,7 +10,7 @@ use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_core::graph::SinkSpec;
 use rainstorm_master::driver::attempts::LastAttempt;
-use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
+use rainstorm_planner::steps::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::LockMode;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;

@@ -11,11 +11,12 @@ use futures::future::try_join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutResult, UpdateVersion};
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Change};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
-use rainstorm_planner::catalog::{Catalog, Change};
+use rainstorm_membership::MembershipRef;
 use rainstorm_planner::error::SqlErrors;
-use rainstorm_planner::{CatalogFiles, Planner, StoredCatalog};
+use rainstorm_planner::{CatalogFiles, Form, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::Opener;
 use tokio::sync::watch;
@@ -64,6 +65,7 @@ pub(crate) struct SharedCatalog {
     planner: Planner,
     /// `None` outside a running cluster.
     timeline: Option<Arc<Opener>>,
+    members: Option<MembershipRef>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -76,6 +78,7 @@ impl SharedCatalog {
             store,
             planner,
             timeline: None,
+            members: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
@@ -83,8 +86,19 @@ impl SharedCatalog {
     }
 
     /// Lets commits hold back the jobs of sinks that gain columns.
-    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>) -> Self {
-        Self { timeline: Some(Arc::clone(timeline)), ..self }
+    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>, members: &MembershipRef) -> Self {
+        Self { timeline: Some(Arc::clone(timeline)), members: Some(Arc::clone(members)), ..self }
+    }
+
+    /// Returns the newest form of definitions that every member reads.
+    pub(crate) fn form(&self) -> Form {
+        let is_mixed = self.members.as_ref().is_some_and(|members| members.has_release("0.3"));
+        if is_mixed { Form::HiddenOptions } else { Form::Typed }
+    }
+
+    /// Returns the text in which a job keeps its definitions.
+    pub(crate) fn print(&self, definitions: &Catalog) -> String {
+        rainstorm_planner::to_definitions(definitions, self.form())
     }
 
     /// Stores a catalog of release 0.2 or earlier in the newest format. That release, which would
@@ -132,8 +146,8 @@ impl SharedCatalog {
         // A sink gains a column together with its input, whichever statement or source adds it.
         let outdated_builds = widened.widen_sinks(&changes);
         let catalog = &widened;
-        let (before, after) = (Arc::clone(base), catalog.clone());
-        let encode = move || before.stored.next(&before.catalog, &after);
+        let (before, after, form) = (Arc::clone(base), catalog.clone(), self.form());
+        let encode = move || before.stored.next(&before.catalog, &after, form);
         let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
@@ -214,7 +228,7 @@ impl SharedCatalog {
             UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
         let text = text.map_err(|error| Error::Invalid(error.to_string()))?;
-        let is_for_timeline = Catalog::is_document_for_timeline(&text);
+        let is_for_timeline = StoredCatalog::is_for_timeline(&text);
         let invalid = |errors: SqlErrors| Error::Invalid(errors.to_string());
         let pages = StoredCatalog::pages_of(&text).map_err(invalid)?;
         let pages = try_join_all(pages.into_iter().map(|name| self.read_page(name))).await?;
@@ -229,10 +243,10 @@ impl SharedCatalog {
         Ok(Snapshot { catalog, version: Some(version), is_for_timeline, stored, dropped })
     }
 
-    /// Parses the result of [`Catalog::to_document`] or [`Catalog::to_script`].
+    /// Parses the result of [`print`](Self::print).
     pub(crate) async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
-        let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;
+        let parsed = planning_threads::on_thread(move || planner.definitions(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))
     }
 }
@@ -241,8 +255,11 @@ impl SharedCatalog {
 ///
 /// # Errors
 /// If it cannot be read.
-pub async fn read_catalog(files: Arc<dyn ObjectStore>, planner: Planner) -> Result<Catalog> {
-    Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone())
+pub async fn read_catalog(
+    files: Arc<dyn ObjectStore>,
+    planner: Planner,
+) -> Result<rainstorm_catalog::Catalog> {
+    Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone().into())
 }
 
 /// Describes a failed read. Replacing the catalog is advised only if a retry cannot help.

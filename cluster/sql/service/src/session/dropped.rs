@@ -9,8 +9,8 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
 use rainstorm_builtin::http;
+use rainstorm_catalog::{Catalog, Change, Materialization, Namespace, Relation};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::{Catalog, Change, Materialization, Namespace, Relation};
 use rainstorm_sdfs::using_reserve;
 
 const PATH: &str = "catalog/_dropped";
@@ -100,7 +100,7 @@ pub(super) fn names_in<'a>(
     let builds = format!("sdfs:///{}/", Materialization::DIRECTORY);
     let unreadable_views = catalog
         .unreadable()
-        .filter(|definition| definition.is_materialized_view())
+        .filter(|definition| definition.is_materialized_view)
         .flat_map(|definition| definition.sql.split('\''))
         .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
     let views = tables.iter().filter_map(|table| table.view_id());

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use lru::LruCache;
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::Catalog;
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::settings::Settings;
 
 /// The maximum number of sessions. Those that are closed, or only ran statements without state, do

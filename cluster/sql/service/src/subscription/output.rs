@@ -12,7 +12,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_core::{Error, RowKind};
-use rainstorm_planner::script::Subscription;
+use rainstorm_planner::steps::Subscription;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Part, Snapshot, conform, net};
 use rainstorm_timeline::{Definition, Timeline, Timestamp};

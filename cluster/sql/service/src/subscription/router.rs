@@ -11,7 +11,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, Rows, SortField};
 use rainstorm_base::sync::lock;
 use rainstorm_core::Result;
-use rainstorm_planner::script::{RowFilter, WantedKeys};
+use rainstorm_planner::steps::{RowFilter, WantedKeys};
 use rainstorm_relation::{Change, Part, conform};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 use tokio::sync::Notify;

@@ -6,7 +6,7 @@ use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::script::{RowFilter, Subscription};
+use rainstorm_planner::steps::{RowFilter, Subscription};
 use rainstorm_relation::conform;
 use rainstorm_timeline::Definition;
 

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use rainstorm_catalog::Catalog;
 use rainstorm_core::connector::timeline::{Following, ManagedScan, ManagedSink, Reads};
 use rainstorm_core::connector::{self, ConnectorContext};
 use rainstorm_core::graph::{ChangelogMode, JobGraph, OperatorSpec, SinkTarget, SourceSpec, Stage};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::Catalog;
 use rainstorm_timeline::Definition;
 
 /// The variable that marks the job of such a view once it has moved.

@@ -11,6 +11,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_catalog::Catalog;
+use rainstorm_catalog::Catalog;
 use rainstorm_core::connector::{self, ConnectorContext, SplitEnumerator, SplitState};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, OperatorId, Result};
@@ -20,7 +22,6 @@ use rainstorm_jobs::{CheckpointStore, JobState, Manifest, Message, OperatorKey};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::view_of;
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::catalog::Catalog;
 use rainstorm_relation::split_on_timeline;
 use rainstorm_timeline::{Checkpoint, Moment, Timeline};
 

@@ -18,11 +18,11 @@ use rainstorm_table::compaction::keyed::{KeyedRequest, KeyedTable};
 use rainstorm_table::compaction::{Policy, Request, run};
 use rainstorm_table::retained_checkpoints::WriterCheckpoints;
 use rainstorm_table::table_root::TableRoot;
+use rainstorm_core::testing::{rows_as_text, schema};
 
 use crate::FilesystemSource;
 use crate::source::testing::read_split;
 use crate::testing::{Table, id};
-use rainstorm_core::testing::{rows_as_text, schema};
 
 const COLUMNS: &str = "op STRING, k INT, v STRING";
 const NOW: KeyedRequest = KeyedRequest { file_bytes: 1 << 20, grace: Duration::ZERO, is_now: true };

@@ -13,11 +13,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arrow::array::{BooleanArray, RecordBatch};
 use futures::TryStreamExt as _;
 use rainstorm_base::format::Format;
+use rainstorm_catalog::{GenerationId, TableDefinition};
+use rainstorm_catalog::{GenerationId, TableDefinition};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::upstream::{Copy, KeyRange, Subscription, Upstream};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::{GenerationId, TableDefinition};
 use rainstorm_relation::{Part, PartWriter, Snapshot, conform};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
@@ -114,8 +115,8 @@ fn table_of(
     id: &GenerationId,
     subscription: &Subscription,
 ) -> Result<(TableDefinition, Arc<Definition>)> {
-    let table =
-        TableDefinition::of_generation(name, id, &subscription.shape).map_err(Error::Invalid)?;
+    let table = rainstorm_planner::table_of_generation(name, id, &subscription.shape)
+        .map_err(Error::Invalid)?;
     let relation =
         table.managed().ok_or_else(|| Error::Internal(format!("'{name}' has no rows")))?;
     Ok((table, relation))

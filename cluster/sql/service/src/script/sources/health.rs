@@ -2,8 +2,8 @@
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Result;
-use rainstorm_planner::catalog::{Catalog, TableDefinition};
 
 use super::status::{SourceFault, described};
 use crate::script::pipelines::Pipelines;

@@ -24,8 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{GenerationId, Namespace};
 use rainstorm_core::Result;
-use rainstorm_planner::catalog::{GenerationId, Namespace};
 
 use self::status::Source;
 pub(crate) use self::status::{SourceFault, Sources};

@@ -8,8 +8,8 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{SharedSource, TableDefinition};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::{SharedSource, TableDefinition};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -3,8 +3,8 @@
 use std::future::ready;
 use std::time::Duration;
 
+use rainstorm_catalog::Catalog;
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::catalog::Catalog;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::status::{Key, SourceFault, Status};

@@ -8,12 +8,10 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
+use rainstorm_catalog::{Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition};
 use rainstorm_core::connector::upstream::{RemoteName, Revision, Subscription, Upstream};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::{
-    Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition,
-};
 use rainstorm_timeline::Timeline;
 use tokio::task::{Id, JoinSet};
 

@@ -11,7 +11,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_filesystem::overlap;
-use rainstorm_planner::script::{JobPlan, Step};
+use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::ExecuteRequest;

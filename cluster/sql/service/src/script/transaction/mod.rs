@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use rainstorm_catalog::Catalog;
 use rainstorm_core::graph::SinkSpec;
-use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::transaction::{LockMode, LockTables};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Definition;

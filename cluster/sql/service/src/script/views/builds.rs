@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{Materialization, Namespace, TableDefinition};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
-use rainstorm_planner::catalog::{Materialization, Namespace, TableDefinition};
 use rainstorm_timeline::Timestamp;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;

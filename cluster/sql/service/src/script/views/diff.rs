@@ -7,12 +7,13 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::datatypes::{Schema, SchemaRef};
 use futures::TryStreamExt as _;
+use rainstorm_catalog::TableDefinition;
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{self, SplitState};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::{Manifest, OperatorKey};
-use rainstorm_planner::catalog::TableDefinition;
 use rainstorm_relation::{Snapshot, net_of_replacement};
 use rainstorm_timeline::Timeline;
 

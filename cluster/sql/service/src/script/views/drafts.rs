@@ -9,10 +9,10 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::Audience;
-use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
-use rainstorm_planner::script::{ViewAction, ViewStep};
+use rainstorm_planner::steps::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline};
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::ScanRequest;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::History;
 use rainstorm_jobs::Manifest;
-use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_timeline::Timeline;
 
 /// The followed tables of a build.

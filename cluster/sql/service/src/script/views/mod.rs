@@ -40,12 +40,12 @@ use std::sync::atomic::Ordering;
 
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::CheckpointStore;
-use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_planner::prepared::literal_variables;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_runtime::batch_query::tables_of;

@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_core::Result;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_timeline::Timeline;
 
 use super::builds::Report;

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
+use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_core::{Error, Result, connector};
 use rainstorm_filesystem::feed::History;
 use rainstorm_filesystem::{MONITOR_INTERVAL, overlap};
-use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
-use rainstorm_planner::script::{Step, ViewAction};
+use rainstorm_planner::steps::{Step, ViewAction};
 use rainstorm_proto::client::ExecuteRequest;
 use serde::{Deserialize, Serialize};
 

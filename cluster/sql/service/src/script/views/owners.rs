@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_catalog::{Catalog, Namespace, TableDefinition};
 use rainstorm_core::Result;
-use rainstorm_planner::catalog::{Catalog, Namespace, TableDefinition};
 
 use super::builds::{Build, Report};
 use crate::script::pipelines::Pipelines;
@@ -23,7 +23,7 @@ impl Pipelines {
         if !sink.is_sink() || catalog.owner(Namespace::Relation, &sink.name).is_none() {
             return Ok(None);
         }
-        Ok(catalog.why_forbidden(sink, &self.planner.users.for_planner().await?))
+        Ok(self.planner.users.for_planner().await?.why_forbidden(sink, catalog))
     }
 
     /// Wakes the reconcilers of the sinks that must stop or may continue, and returns those that must stop.

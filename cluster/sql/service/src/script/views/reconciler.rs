@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_timeline::{Timeline, Timestamp};
 use tokio::sync::watch;
 

@@ -7,10 +7,10 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{Catalog, Materialization, Unreadable};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::Audience;
-use rainstorm_planner::catalog::{Catalog, Materialization, Unreadable};
 use rainstorm_timeline::Timestamp;
 
 use super::builds::{Build, Failed, Report, url_of};
@@ -141,7 +141,7 @@ impl Pipelines {
             let status = self.sink_status(&sink.name, &record, catalog, audience).await;
             lags.push(status.lag_ms(self.node.clock.now_ms()));
             let ViewStatus { name, state, job_id, error, .. } = status;
-            let input = sink.sink_input().map(|sql| sql.replace('`', ""));
+            let input = sink.sink_input().map(str::to_owned);
             let restored = self.warning_of_restore(&record).await;
             let error =
                 error.into_iter().chain(restored).reduce(|one, other| format!("{one}; {other}"));
@@ -196,7 +196,7 @@ impl Pipelines {
     /// Describes the materialized views, sorted by name.
     pub(crate) async fn view_statuses(&self) -> Result<Vec<ViewStatus>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let unreadable = catalog.unreadable().filter(|it| it.is_materialized_view());
+        let unreadable = catalog.unreadable().filter(|it| it.is_materialized_view);
         let mut statuses: Vec<_> = unreadable.map(ViewStatus::of_unreadable).collect();
         let views: Vec<_> = catalog.materialized_views().filter(|(it, _)| !it.is_sink()).collect();
         for (view, record) in views {

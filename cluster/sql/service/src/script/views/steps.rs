@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::Audience;
-use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
-use rainstorm_planner::script::{ViewAction, ViewStep};
+use rainstorm_planner::steps::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Timeline, Timestamp};
 

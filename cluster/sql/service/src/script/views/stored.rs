@@ -9,12 +9,12 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::connector::LeaseStore;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
 use rainstorm_jobs::{Manifest, Message};
 use rainstorm_master::registry::job::Job;
-use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
@@ -97,7 +97,7 @@ impl<'a> StoredBuild<'a> {
         let submit = |stored: &mut JobRecord| {
             if stored.submission.is_none() {
                 stored.submission = Some(new.clone());
-                let catalog = definitions.to_script();
+                let catalog = self.pipelines.planner.catalog.print(definitions);
                 stored.set_definitions(Definitions { catalog, ..Definitions::default() });
             }
         };
@@ -121,7 +121,9 @@ impl<'a> StoredBuild<'a> {
         let Some(submission) = submission else { return Ok(false) };
         let bound = planner.catalog.parse(stored.definitions().catalog.clone()).await?;
         let (wanted, request) = job_of(view, record, catalog, &BTreeMap::new());
-        let updated = view.updated_job(record, &bound, &wanted).map(|updated| updated.to_script());
+        let updated = view
+            .updated_job(record, &bound, &wanted)
+            .map(|updated| planner.catalog.print(&updated));
         let is_altered = |key| request.settings.get(key) != submission.request.settings.get(key);
         if updated.is_none() && !ALTERABLE.into_iter().any(is_altered) {
             return Ok(false);

@@ -9,11 +9,11 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, Materialization};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::Audience;
-use rainstorm_planner::catalog::{Catalog, Materialization};
-use rainstorm_planner::script::{Step, ViewAction};
+use rainstorm_planner::steps::{Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::Timestamp;
 

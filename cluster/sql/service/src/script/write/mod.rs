@@ -36,7 +36,7 @@ use futures::FutureExt as _;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_core::time::{Zone, with_shown_zone};
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;

@@ -5,7 +5,7 @@
 
 use rainstorm_core::Error;
 use rainstorm_jobs::RestorePoint;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 
 use crate::events::Stop;
 use crate::planning::is_durable;

@@ -15,7 +15,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
-use rainstorm_planner::script::Step;
+use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionLimits};
 use rainstorm_planner::user::{USER, name_of};
 use rainstorm_planner::write::WritePlan;

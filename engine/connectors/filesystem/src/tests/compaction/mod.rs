@@ -16,11 +16,11 @@ use rainstorm_table::commit::snapshot::{Edit, Snapshot};
 use rainstorm_table::compaction::{Compacted, Policy, Request, run};
 use rainstorm_table::options::Options;
 use rainstorm_table::table_root::TableRoot;
+use rainstorm_core::testing::schema;
 
 use crate::FilesystemSource;
 use crate::source::testing::read_split;
 use crate::testing::{Table, id, last};
-use rainstorm_core::testing::schema;
 
 /// Long after every file was written.
 const LATER: TimestampMs = 1 << 42;

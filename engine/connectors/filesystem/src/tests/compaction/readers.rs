@@ -5,12 +5,12 @@ use rainstorm_table::commit::log::{CommitLog, Since};
 use rainstorm_table::commit::packs::CommitRange;
 use rainstorm_table::commit::record::Reason;
 use rainstorm_table::commit::snapshot::Edit;
+use rainstorm_core::testing::rows_as_text;
 
 use super::{commit, compact, numbers, ranked_splits, read, snapshot, source, sweep, tables};
 use crate::source::position::Position;
 use crate::testing::Table;
 use crate::watch::monitor;
-use rainstorm_core::testing::rows_as_text;
 
 pub(super) fn with_option(mut table: Table, key: &str, value: &str) -> Table {
     table.options.push((key.to_owned(), value.to_owned()));

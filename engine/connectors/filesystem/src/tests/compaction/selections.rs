@@ -3,13 +3,13 @@
 use std::os::unix::fs::symlink;
 
 use rainstorm_core::connector::Source;
+use rainstorm_core::testing::schema;
 
 use super::readers::{poll, with_option};
 use super::{
     commit, compact, data_files, numbers, ranked_splits, read, rows_in_order, source, sweep, tables,
 };
 use crate::testing::Table;
-use rainstorm_core::testing::schema;
 
 /// Returns a table that reads `path` below the directory of another table.
 fn part_of(table: &Table, path: &str) -> Table {

@@ -14,13 +14,13 @@ use rainstorm_core::time::{Clock, SimulatedClock};
 use rainstorm_formats::RECORD_BYTES_MAX;
 use rainstorm_table::options::Options;
 use rainstorm_table::table_root::TableRoot;
+use rainstorm_core::testing::rows_as_text;
 
 use super::LogFollower;
 use crate::FilesystemSource;
 use crate::source::position::Position;
 use crate::source::testing::Files;
 use crate::watch::monitor::{Poller, unknown};
-use rainstorm_core::testing::rows_as_text;
 
 /// The rows read from a log, each a single string.
 struct Followed {

@@ -1,0 +1,239 @@
+//! Shared sources and their tables.
+//!
+//! A source is a schema. Its options belong to a table in that schema which is not listed, and whose
+//! relation on the timeline has the position in the log. Each *generation* of a mirrored table is one copy
+//! of it, with a directory of its own. Generation 0 stands for a table that has no consistent copy yet.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
+use rainstorm_core::connector::timeline::DIRECTORY;
+use rainstorm_core::connector::upstream::{RemoteName, Shape};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
+use rainstorm_core::wording::type_sql;
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Column, ColumnKind, Namespace, TableDefinition, TableKind, undeclared};
+
+/// The name of a source's own table within its schema.
+const OWN_TABLE: &str = "(source)";
+/// The columns that the files of a table may have beside its own.
+const RESERVED: [&str; 2] = ["_change", "_sequence"];
+
+/// A shared source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SharedSource {
+    /// 32 hexadecimal digits, which tell it from all others.
+    pub id: String,
+    /// The name of its connector.
+    pub connector: String,
+    /// The other options.
+    pub options: BTreeMap<String, String>,
+    /// The number of the table that was added last.
+    pub last_table: u64,
+    /// How often it has been told to begin again, at a new position of the log.
+    pub restarts: u64,
+    /// The tables of the database that it has left out, each with the reason.
+    pub skipped: BTreeMap<String, String>,
+    /// Whether it leaves its database alone, because the cluster was restored from a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_detached: bool,
+}
+
+/// What makes a table the mirror of one in another database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Mirror {
+    /// The table there.
+    pub remote: RemoteName,
+    /// The newest generation, which is served once it is consistent.
+    pub newest: u64,
+}
+
+/// Identifies one generation of a mirrored table, or with table 0 the source's own relation.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GenerationId {
+    /// The id of the source.
+    pub source: String,
+    /// The number of the table within it.
+    pub table: u64,
+    /// The number of the generation.
+    pub number: u64,
+}
+
+impl GenerationId {
+    /// Reads the URL of its directory.
+    #[must_use]
+    pub fn of_url(url: &str) -> Option<Self> {
+        let mut parts = url.strip_prefix(DIRECTORY)?.strip_prefix("/_source-")?.split('-');
+        let (source, table, number) = (parts.next()?, parts.next()?, parts.next()?);
+        Some(Self {
+            source: source.to_owned(),
+            table: table.parse().ok()?,
+            number: number.parse().ok()?,
+        })
+    }
+
+    /// Returns the URL of its directory.
+    #[must_use]
+    pub fn url(&self) -> String {
+        format!("{DIRECTORY}/_source-{}-{}-{}", self.source, self.table, self.number)
+    }
+}
+
+impl TableDefinition {
+    /// Creates an empty table of Parquet files in the directory of a generation.
+    fn in_directory(name: String, id: &GenerationId) -> Self {
+        let options = [("path", &*id.url()), ("format", "parquet"), (ALLOW_EMPTY, "true")];
+        Self {
+            name,
+            columns: vec![undeclared("position", DataType::Utf8View)],
+            connector: DEFAULT_CONNECTOR.to_owned(),
+            options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+            ..Self::default()
+        }
+    }
+
+    /// Creates the table that holds the source with this name.
+    pub fn of_source(name: &str, source: &SharedSource) -> Self {
+        let id = GenerationId { source: source.id.clone(), table: 0, number: 0 };
+        let mut table = Self::in_directory(format!("{name}.{OWN_TABLE}"), &id);
+        "STRING".clone_into(&mut table.columns[0].declared);
+        table.kind = TableKind::Source(source.clone());
+        table
+    }
+
+    /// Returns the source that it holds, if it does.
+    #[must_use]
+    pub fn shared_source(&self) -> Option<SharedSource> {
+        if let TableKind::Source(source) = &self.kind { Some(source.clone()) } else { None }
+    }
+
+    /// Returns whether it holds a source or a catalog or is a sink, so that it is no table to users.
+    pub fn is_unlisted(&self) -> bool {
+        matches!(self.kind, TableKind::Source(_) | TableKind::Catalog(_) | TableKind::Sink { .. })
+    }
+
+    /// Returns the table that it mirrors, if it belongs to a source.
+    #[must_use]
+    pub fn mirror(&self) -> Option<Mirror> {
+        if let TableKind::Mirror(mirror) = &self.kind { Some(mirror.clone()) } else { None }
+    }
+
+    /// Makes it the mirror of a table.
+    pub fn set_mirror(&mut self, mirror: &Mirror) {
+        self.kind = TableKind::Mirror(mirror.clone());
+    }
+
+    /// Returns its served generation, if it holds a source or belongs to one.
+    #[must_use]
+    pub fn generation(&self) -> Option<GenerationId> {
+        let is_own = matches!(self.kind, TableKind::Mirror(_) | TableKind::Source(_));
+        GenerationId::of_url(self.options.get("path").filter(|_| is_own)?)
+    }
+
+    /// Creates the table of a generation. The error says why Rainstorm cannot store such rows.
+    ///
+    /// # Errors
+    /// If the name or the type of a column is not supported.
+    pub fn of_generation(
+        name: &str,
+        id: &GenerationId,
+        shape: &Shape,
+        parse_type: impl Fn(&str) -> Option<DataType>,
+    ) -> Result<Self, String> {
+        let mut table = Self::in_directory(name.to_owned(), id);
+        table.columns.clear();
+        for (index, field) in shape.columns.fields().iter().enumerate() {
+            let (name, declared) = (field.name().clone(), type_sql(field.data_type()));
+            let others = table.columns.iter().map(|column| column.name.as_str());
+            if name.contains(';') || others.chain(RESERVED).any(|it| it.eq_ignore_ascii_case(&name))
+            {
+                return Err(format!(
+                    "the name of its column '{name}' cannot be used here; rename it"
+                ));
+            }
+            let data_type = parse_type(&declared).ok_or_else(|| {
+                format!("its column '{name}' has type {declared}, which cannot be stored")
+            })?;
+            let (nullable, kind) = (!shape.key.contains(&index), ColumnKind::Physical);
+            table.columns.push(Column { name, data_type, declared, nullable, kind, comment: None });
+        }
+        if table.columns.is_empty() {
+            return Err("it has no columns".to_owned());
+        }
+        table.primary_key =
+            shape.key.iter().map(|index| table.columns[*index].name.clone()).collect();
+        if shape.key.is_empty() {
+            table.attributes.is_mutable = true;
+        } else {
+            table.options.insert(CHANGELOG_COLUMN.to_owned(), RESERVED[0].to_owned());
+            table.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());
+        }
+        // Any of these may have been added after a file was written.
+        let added: Vec<_> =
+            table.columns.iter().filter(|it| it.nullable).map(|it| &*it.name).collect();
+        let option = table.implementation().and_then(Connector::added_columns_option);
+        if let Some(option) = option.filter(|_| !added.is_empty()) {
+            table.options.insert(option.to_owned(), added.join(";"));
+        }
+        Ok(table)
+    }
+}
+
+impl Catalog {
+    /// Returns the table that holds the source with this name.
+    pub fn source_named(&self, name: &str) -> Option<&Arc<TableDefinition>> {
+        self.exact_table(&format!("{}.{OWN_TABLE}", self.schema(name)?))
+    }
+
+    /// Returns the table that holds the source with this id.
+    #[must_use]
+    pub fn source_with_id(&self, id: &str) -> Option<&Arc<TableDefinition>> {
+        self.tables()
+            .find(|table| table.generation().is_some_and(|it| it.source == id && it.table == 0))
+    }
+
+    /// Removes a source with its tables, and its schema unless that has other objects.
+    pub fn remove_source(&mut self, id: &str) {
+        let Some(own) = self.source_with_id(id).cloned() else { return };
+        let tables: Vec<_> = self.tables_of_source(id).chain([&own]).cloned().collect();
+        let schema = self.name_of_source(&own).to_owned();
+        for table in tables {
+            self.remove_exact_relation(&table.name);
+        }
+        if self.relations_in(&schema).is_empty() {
+            self.remove_exact(Namespace::Schema, &schema);
+        }
+    }
+
+    /// Makes the source with this id leave its database alone, until it is refreshed or its options are set.
+    pub fn detach_source(&mut self, id: &str) {
+        let Some(mut own) = self.source_with_id(id).map(|own| TableDefinition::clone(own)) else {
+            return;
+        };
+        if let TableKind::Source(source) = &mut own.kind {
+            source.is_detached = true;
+        }
+        self.put_relation(super::Relation::Table(Arc::new(own)));
+    }
+
+    /// Returns the name of the source that a table holds.
+    #[must_use]
+    pub fn name_of_source<'a>(&self, table: &'a TableDefinition) -> &'a str {
+        self.split(&table.name).0
+    }
+
+    /// Returns the tables that belong to the source with this id.
+    pub fn tables_of_source<'a>(
+        &'a self,
+        id: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<TableDefinition>> {
+        self.tables().filter(move |table| {
+            table.generation().is_some_and(|it| it.source == id && it.table > 0)
+        })
+    }
+}

@@ -1,0 +1,69 @@
+//! Keeps the columns that a materialized view sees of an input, when that gains or reorders columns.
+//!
+//! A view's query is planned again for each build. With other columns, `*` would mean something else, and a
+//! name could become ambiguous. So the input records the columns that it had for each older view.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Column, Materialization, Relation, TableDefinition};
+
+/// Columns, with the ids of the views that see them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PinnedColumns {
+    columns: Vec<String>,
+    views: Vec<String>,
+}
+
+impl TableDefinition {
+    /// Makes these views see the columns that they saw in an earlier definition.
+    pub fn pin_columns(&mut self, earlier: &Self, mut views: Vec<String>) {
+        let mut pins = earlier.attributes.pins.clone();
+        for pin in &mut pins {
+            pin.views = views.extract_if(.., |view| pin.views.contains(view)).collect();
+        }
+        let names =
+            |table: &Self| table.columns.iter().map(|it| it.name.clone()).collect::<Vec<_>>();
+        let own = names(self);
+        pins.push(PinnedColumns { columns: names(earlier), views });
+        // A column that is dropped and added again is another column.
+        for pin in &mut *pins {
+            pin.columns.retain(|name| own.contains(name));
+        }
+        pins.retain(|pin| !pin.views.is_empty() && pin.columns != own);
+        self.attributes.pins = pins;
+    }
+
+    /// Returns the columns that a query sees, in their order.
+    pub fn visible_columns(&self) -> Vec<&Column> {
+        let Some(names) = &self.attributes.visible_columns else {
+            return self.columns.iter().collect();
+        };
+        names.iter().filter_map(|name| self.columns.iter().find(|it| it.name == *name)).collect()
+    }
+
+    /// Returns whether a query sees other columns than it has.
+    pub fn hides_columns(&self) -> bool {
+        self.attributes.visible_columns.is_some()
+    }
+}
+
+impl Catalog {
+    /// Gives the inputs of a view the columns that it sees.
+    pub fn show_to(&mut self, view: &Materialization) {
+        for name in &view.relations {
+            let Some(table) =
+                self.exact_table(name).filter(|table| !table.attributes.pins.is_empty())
+            else {
+                continue;
+            };
+            let mut table = TableDefinition::clone(table);
+            let pins = std::mem::take(&mut table.attributes.pins);
+            let pin = pins.into_iter().find(|pin| pin.views.contains(&view.id));
+            table.attributes.visible_columns = pin.map(|pin| pin.columns);
+            self.put_relation(Relation::Table(Arc::new(table)));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Describes the sink that writes a table.
+
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::data_identity;
+use rainstorm_core::graph::{ChangelogMode, OverwriteClause, SinkRequest, SinkSpec, SinkTarget};
+
+use crate::TableDefinition;
+
+/// Returns the sink of an append-only table.
+pub fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+    let mut options = table.connector_options();
+    SinkRequest::update(&mut options.options, |sink| {
+        sink.data_identity = data_identity(&table.connector, &table.options);
+        sink.overwrite = overwrite.cloned().unwrap_or_default();
+    });
+    SinkSpec {
+        id: OperatorId(0),
+        table: table.name.clone(),
+        target: SinkTarget::Connector {
+            connector: table.connector.clone(),
+            options: options.options,
+            overwrite: overwrite.is_some(),
+            partition_by: options.partition_by,
+            primary_key: options.primary_key,
+        },
+        // Use the table's schema, which may be NOT NULL where the query's is nullable.
+        schema: options.table_schema,
+        changelog: ChangelogMode::AppendOnly,
+        upsert_key: None,
+    }
+}
+
+/// Returns the sink that appends to a table what it stores: its rows, or the lines of its changelog.
+pub fn stored_sink_of(table: &TableDefinition) -> SinkSpec {
+    lines_sink_of(table, None)
+}
+
+/// Returns the sink of a table's lines. The sink of an upsert table knows the key, which compaction
+/// needs.
+pub fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+    let Some(mut lines) = table.lines() else { return sink_of(table, overwrite) };
+    if table.has_upserts() {
+        lines.primary_key.clone_from(&table.primary_key);
+    }
+    sink_of(&lines, overwrite)
+}

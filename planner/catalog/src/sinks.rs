@@ -1,0 +1,167 @@
+//! Sinks. A sink is a materialized view without rows of its own, whose job writes to an external table.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use rainstorm_core::connector::{Connector, named};
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Column, Materialization, Relation, TableDefinition, TableKind, undeclared};
+
+/// The external table of a sink. Its columns are those of the sink.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[allow(clippy::struct_excessive_bools, reason = "the fields are a stored format")]
+pub struct SinkTarget {
+    /// The name of the relation whose rows it gets.
+    #[serde(default)]
+    pub input: String,
+    pub connector: String,
+    pub options: BTreeMap<String, String>,
+    pub key: Vec<String>,
+    /// Whether the statement has named the key.
+    pub is_key_declared: bool,
+    /// Whether the columns of the key are NOT NULL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_key_required: bool,
+    /// Whether the table takes retractions. The job then expects them from every input.
+    pub takes_changes: bool,
+    /// The columns that it has [gained](super::widening), after those of the sink.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added: Vec<AddedColumn>,
+    /// Whether a new build replaces the rows that the earlier ones have written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_rows: bool,
+}
+
+/// A column that a sink has gained. It is stored as its name and its declared type.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "(String, String)", into = "(String, String)")]
+pub struct AddedColumn {
+    pub name: String,
+    pub declared: String,
+    /// `Null` after deserializing, until the planner has parsed `declared`.
+    pub data_type: DataType,
+}
+
+impl From<(String, String)> for AddedColumn {
+    fn from((name, declared): (String, String)) -> Self {
+        Self { name, declared, data_type: DataType::Null }
+    }
+}
+
+impl From<AddedColumn> for (String, String) {
+    fn from(column: AddedColumn) -> Self {
+        (column.name, column.declared)
+    }
+}
+
+impl TableDefinition {
+    /// Returns whether it is a sink.
+    #[must_use]
+    pub fn is_sink(&self) -> bool {
+        matches!(self.kind, TableKind::Sink { .. })
+    }
+
+    /// Returns "sink" or "materialized view", for messages.
+    #[must_use]
+    pub fn kind_of_view(&self) -> &'static str {
+        if self.is_sink() { "sink" } else { "materialized view" }
+    }
+
+    /// Returns the name of the relation whose rows a sink writes.
+    #[must_use]
+    pub fn sink_input(&self) -> Option<&str> {
+        if let TableKind::Sink { target, .. } = &self.kind { Some(&target.input) } else { None }
+    }
+
+    /// Returns the name of a sink's connector.
+    #[must_use]
+    pub fn sink_connector(&self) -> Option<String> {
+        self.sink_target().map(|target| target.connector)
+    }
+
+    /// Returns whether it is a sink whose connector [notifies](Connector::notifies).
+    #[must_use]
+    pub fn notifies(&self) -> bool {
+        self.sink_connector().and_then(|name| named(&name)).is_some_and(Connector::notifies)
+    }
+
+    /// Returns whether it is a sink whose connector has a [catalog](Connector::catalog).
+    #[must_use]
+    pub fn is_sink_into_catalog(&self) -> bool {
+        let connector = self.sink_connector().and_then(|name| named(&name));
+        connector.is_some_and(|it| it.catalog().is_some())
+    }
+
+    pub fn sink_target(&self) -> Option<SinkTarget> {
+        if let TableKind::Sink { target, .. } = &self.kind {
+            Some((**target).clone())
+        } else {
+            None
+        }
+    }
+
+    /// Makes a materialized view a sink, or gives a sink another target.
+    pub fn set_sink_target(&mut self, target: &SinkTarget) {
+        if let TableKind::Materialized(view) | TableKind::Sink { view, .. } = &self.kind {
+            self.kind =
+                TableKind::Sink { view: Arc::clone(view), target: Arc::new(target.clone()) };
+        }
+    }
+
+    /// Returns whether it is the table into which the job of a sink inserts.
+    pub fn is_sink_output(&self) -> bool {
+        self.kind == TableKind::SinkOutput
+    }
+}
+
+impl SinkTarget {
+    /// Returns the table into which the job of a sink inserts.
+    pub fn table_of(&self, sink: &TableDefinition) -> TableDefinition {
+        let mut table = TableDefinition {
+            name: sink.output_name("sink"),
+            connector: self.connector.clone(),
+            options: self.options.clone(),
+            primary_key: self.key.clone(),
+            columns: sink.columns.clone(),
+            kind: TableKind::SinkOutput,
+            ..TableDefinition::default()
+        };
+        table.columns.iter_mut().for_each(|column| {
+            column.nullable = !(self.is_key_required && self.key.contains(&column.name));
+        });
+        table.columns.extend(self.added.iter().map(|added| Column {
+            declared: added.declared.clone(),
+            ..undeclared(&added.name, added.data_type.clone())
+        }));
+        if let Some(catalog) = table.table_catalog().filter(|_| self.replaces_rows) {
+            catalog.replace_rows(&mut table.options);
+        }
+        table
+    }
+
+    /// Lets the job of a sink see the columns that it has gained.
+    pub(crate) fn show_added(&self, sink: &TableDefinition, definitions: &mut Catalog) {
+        if let Some(mut input) =
+            definitions.input_of(sink).filter(|_| !self.added.is_empty()).cloned()
+        {
+            let names: Vec<_> = self.table_of(sink).columns.into_iter().map(|it| it.name).collect();
+            Arc::make_mut(&mut input).attributes.visible_columns = Some(names);
+            definitions.put_relation(Relation::Table(input));
+        }
+    }
+
+    /// Makes the job expect retractions from inputs that have only had insertions so far.
+    pub(crate) fn prepare_inputs(&self, record: &Materialization, definitions: &mut Catalog) {
+        for name in record.followed.iter().filter(|_| self.takes_changes) {
+            let table =
+                definitions.exact_table(name).filter(|it| it.is_ticked() && !it.is_mutable());
+            if let Some(mut table) = table.cloned() {
+                Arc::make_mut(&mut table).attributes.is_mutable = true;
+                definitions.put_relation(Relation::Table(table));
+            }
+        }
+    }
+}
