@@ -5,6 +5,7 @@
 //!
 //! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
 //! - `caching`: reads relations through the keyed store, and keeps that current
+//! - `catalog`: commits the changes of the catalog
 //! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
@@ -18,6 +19,7 @@
 #![doc(hidden)]
 
 mod caching;
+mod catalog;
 mod encoding;
 mod files;
 mod follow;
@@ -46,12 +48,13 @@ mod written;
 pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
 pub use self::caching::{Probe, stored_bytes, with_uncommitted};
+pub use self::catalog::{WithCatalog, stored_catalog};
 pub use self::follow::Follower;
 pub use self::history::HistoryStatus;
 pub use self::mirrors::MirrorWrite;
 pub use self::opener::Opener;
 pub use self::read::{Behind, Moment};
-pub use self::state::record::{Checkpoint, Input, ViewSpec};
+pub use self::state::record::{CatalogHead, Checkpoint, Input, ViewSpec};
 pub use self::succession::HeldView;
 pub use self::timeline::Timeline;
 pub use self::views::{ViewCommit, ViewJob};

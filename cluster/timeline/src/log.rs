@@ -80,6 +80,12 @@ impl Log {
         Err(superseded())
     }
 
+    /// Reads the log without fencing its leader.
+    pub(crate) async fn peek(&self) -> Result<Summary> {
+        let mut summary = self.summary().await?.map(|(summary, _)| summary).unwrap_or_default();
+        self.replay(&mut summary).await.map(|_| summary)
+    }
+
     /// Applies the records that follow a summary. Returns `false` if it stops at a missing one.
     async fn replay(&self, summary: &mut Summary) -> Result<bool> {
         let end = self.numbers().await?.last().map_or(0, |last| last.saturating_add(1));

@@ -58,12 +58,20 @@ impl Timeline {
     /// # Errors
     /// If the record cannot be stored.
     pub async fn succeed(&self, predecessor: &str, successor: &str) -> Result<()> {
+        let entries = self.succession(predecessor, successor);
+        if entries.is_empty() { Ok(()) } else { self.commit(entries, ()).await.map(drop) }
+    }
+
+    /// Returns the entries of [`succeed`](Self::succeed).
+    pub(crate) fn succession(&self, predecessor: &str, successor: &str) -> Vec<(String, Entry)> {
         let (earlier, identity, history) = {
             let state = &self.shared().state;
             let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
-            let Some((old, new)) = owned(predecessor).zip(owned(successor)) else { return Ok(()) };
+            let Some((old, new)) = owned(predecessor).zip(owned(successor)) else {
+                return Vec::new();
+            };
             if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
-                return Ok(());
+                return Vec::new();
             }
             (needed_predecessors(state, old), old.stored.identity(), old.stored.history)
         };
@@ -73,7 +81,7 @@ impl Timeline {
             vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
         let history = history.map(|it| Entry::History { length_ms: it.length_ms });
         entries.extend(history.map(|entry| (successor.to_owned(), entry)));
-        self.commit(entries, ()).await.map(drop)
+        entries
     }
 
     /// Returns the relation that the views of a URL follow: its last successor, or else its own.

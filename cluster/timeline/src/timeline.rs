@@ -394,7 +394,11 @@ fn inline_bytes(commit: &Commit) -> u64 {
 fn frees_space(entry: &Entry) -> bool {
     matches!(
         entry,
-        Entry::Define { .. } | Entry::Absorb { parts: None, .. } | Entry::Lose { .. } | Entry::Drop
+        Entry::Define { .. }
+            | Entry::Absorb { parts: None, .. }
+            | Entry::Lose { .. }
+            | Entry::Drop
+            | Entry::Catalog { frees_space: true, .. }
     )
 }
 

@@ -22,6 +22,8 @@ pub enum Access {
     Insert,
     /// It writes the table, which nobody else may change until the statement has committed.
     Update,
+    /// It [commits](Timeline::commit_catalog) another definition of the table, perhaps with rows.
+    Alter,
 }
 
 /// The locks of a statement's tables.
@@ -56,15 +58,22 @@ impl Timeline {
         let mut wanted = BTreeMap::new();
         for (table, access) in tables {
             let handle = self.load(table).await?;
-            if *access != Access::Read {
+            if matches!(access, Access::Insert | Access::Update) {
                 self.redefine(&handle, table).await?;
             }
-            let (_, is_shared) = wanted.entry(table.url()).or_insert((handle, true));
+            let (_, is_shared, alters) = wanted.entry(table.url()).or_insert((handle, true, false));
             *is_shared &= *access == Access::Insert;
+            *alters |= *access == Access::Alter;
         }
         let mut guards = Vec::with_capacity(wanted.len());
-        for (handle, is_shared) in wanted.into_values() {
-            let guard = self.lock_writers(&handle, is_shared).await?;
+        for (handle, is_shared, alters) in wanted.into_values() {
+            let guard: Box<dyn Any + Send + Sync> = if alters {
+                let alone = Alone::lock(&handle).await;
+                Box::pin(self.store_alone(&alone)).await?;
+                Box::new(alone)
+            } else {
+                self.lock_writers(&handle, is_shared).await?
+            };
             guards.push((handle, guard));
         }
         Ok(Locks { _guards: guards })
@@ -115,15 +124,35 @@ impl Timeline {
         }
         let alone = Alone::lock(handle).await;
         Box::pin(self.store_alone(&alone)).await?;
-        let (foreign, rows) = self.with(&handle.url, |it| (it.stored.foreign, it.stored.rows))?;
-        let mut entries = vec![Entry::Define { definition: Arc::clone(new), foreign, rows }];
-        if old.key_names() != new.key_names() {
-            // Its rows are not those that its readers know.
-            let files = self.with(&handle.url, |relation| relation.files().cloned())?;
-            entries.push(Entry::Absorb { parts: None, foreign, files });
+        let entries = self.redefinition(new)?;
+        if entries.is_empty() { Ok(()) } else { self.commit(entries, alone).await.map(drop) }
+    }
+
+    /// Returns the entries that give a table another definition. Its files must have all its changes.
+    pub(crate) fn redefinition(&self, new: &Arc<Definition>) -> Result<Vec<(String, Entry)>> {
+        self.with(new.url(), |known| {
+            let (old, foreign) = (&known.stored.definition, known.stored.foreign);
+            let define =
+                Entry::Define { definition: Arc::clone(new), foreign, rows: known.stored.rows };
+            // With another key, its rows are not those that its readers know.
+            let restart = Entry::Absorb { parts: None, foreign, files: known.files().cloned() };
+            let entries = [
+                (old != new).then_some(define),
+                (old.key_names() != new.key_names()).then_some(restart),
+            ];
+            entries.into_iter().flatten().map(|entry| (new.url().to_owned(), entry)).collect()
+        })
+    }
+
+    /// Returns the entries that commit changes of a table.
+    pub(crate) fn write_entries(&self, url: &str, write: Write) -> Result<Vec<(String, Entry)>> {
+        let Write { parts, is_update, notes } = write;
+        if parts.is_empty() && notes.is_empty() {
+            return Ok(Vec::new());
         }
-        let entries = entries.into_iter().map(|entry| (handle.url.clone(), entry)).collect();
-        self.commit(entries, alone).await.map(drop)
+        let mut entries = self.with(url, |relation| relation.definition_entries())?;
+        entries.push((url.to_owned(), Entry::Write { parts, is_update, notes }));
+        Ok(entries)
     }
 
     /// Returns a relation with all its committed changes. It must have been locked or read.
@@ -160,11 +189,8 @@ impl Timeline {
         guard: impl Any + Send,
     ) -> Result<Timestamp> {
         let mut entries = Vec::new();
-        for (url, Write { parts, is_update, notes }) in writes {
-            if !parts.is_empty() || !notes.is_empty() {
-                entries.extend(self.with(&url, |relation| relation.definition_entries())?);
-                entries.push((url, Entry::Write { parts, is_update, notes }));
-            }
+        for (url, write) in writes {
+            entries.extend(self.write_entries(&url, write)?);
         }
         if entries.is_empty() { Ok(self.now()) } else { self.commit(entries, guard).await }
     }

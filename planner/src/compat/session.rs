@@ -23,7 +23,7 @@ pub struct Session {
 }
 
 impl From<context::Session> for Session {
-    fn from(context::Session { catalog, temporary, settings }: context::Session) -> Self {
+    fn from(context::Session { catalog, temporary, settings, .. }: context::Session) -> Self {
         Self { catalog: catalog.into(), temporary: temporary.into(), settings }
     }
 }
@@ -31,7 +31,7 @@ impl From<context::Session> for Session {
 impl From<&Session> for context::Session {
     fn from(Session { catalog, temporary, settings }: &Session) -> Self {
         let (catalog, temporary) = (catalog.typed.clone(), temporary.typed.clone());
-        Self { catalog, temporary, settings: settings.clone() }
+        Self { catalog, temporary, settings: settings.clone(), ..Self::default() }
     }
 }
 

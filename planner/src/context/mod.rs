@@ -2,6 +2,7 @@
 
 mod search_path;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_core::semantics::{Dialect, Semantics};
@@ -27,6 +28,9 @@ pub struct Session {
     pub temporary: Catalog,
     /// The session's settings.
     pub settings: Settings,
+    /// The materialized views that its transaction has created or replaced, by their names. They are read
+    /// by running their queries.
+    pub uncommitted_views: BTreeMap<String, Arc<TableDefinition>>,
 }
 
 impl Session {

@@ -52,6 +52,7 @@ impl Definer<'_> {
             let sql = self.default_sql(context, table, column, option);
             table.set_default(column, Some(sql.map_err(|errors| placed(errors, option))?));
         }
+        set_append_only(table, create)?;
         set_identities(table, create)?;
         self.set_checks(context, table, create)
     }
@@ -110,6 +111,24 @@ impl Definer<'_> {
         let sql = expression_sql(&expr);
         Ok(if is_operand || sql == written.value { sql } else { format!("({sql})") })
     }
+}
+
+fn set_append_only(table: &mut TableDefinition, create: &CreateTable) -> Result<(), SqlError> {
+    let replaces_rows = table.has_upserts() && !table.has_enforced_key();
+    let refusal = match create.append_only() {
+        Some(span) if !is_writable(table) => Some((span, format!("{NO_CONNECTOR} can declare it"))),
+        Some(span) if replaces_rows => Some((
+            span,
+            "an INSERT replaces the row with its key, unless that is enforced".to_owned(),
+        )),
+        _ => None,
+    };
+    if let Some((span, help)) = refusal {
+        return Err(unsupported(span, "APPEND ONLY is not supported on this table").with_help(help));
+    }
+    let is_copied = table.constraints.is_append_only && is_writable(table) && !replaces_rows;
+    table.constraints.is_append_only = is_copied || create.append_only().is_some();
+    Ok(())
 }
 
 fn set_identities(table: &mut TableDefinition, create: &CreateTable) -> Result<(), SqlError> {

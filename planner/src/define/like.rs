@@ -84,6 +84,7 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
     if excludes(LikeFeature::Constraints) {
         table.primary_key.clear();
         table.constraints.checks.clear();
+        table.constraints.is_append_only = false;
     }
     if excludes(LikeFeature::Partitions) {
         table.partitioned_by.clear();

@@ -80,7 +80,7 @@ impl Definer<'_> {
         for earlier in earlier.filter(|_| self.checked).filter_map(|it| session.table(&it.value)) {
             log::check_reads_log(&table, earlier, create.name.span)?;
             if log::log_of(&table).is_some_and(|log| log::log_of(earlier) == Some(log)) {
-                table.attributes.dropped_columns = earlier.attributes.dropped_columns.clone();
+                table.attributes.dropped_columns.clone_from(&earlier.attributes.dropped_columns);
             }
         }
         layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));

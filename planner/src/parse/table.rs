@@ -46,8 +46,13 @@ impl StatementParser<'_> {
         let catalog = self.peek_catalog(3);
         let name = self.parse_any_name()?;
         let order = self.parse_column_order()?;
-        let Elements { columns, watermark, primary_key, constraints } =
+        let Elements { columns, watermark, primary_key, mut constraints } =
             if order.is_empty() { self.parse_elements()? } else { Elements::default() };
+        let span = self.parser.peek_token_ref().span;
+        if self.accept("APPEND") {
+            self.expect("ONLY")?;
+            constraints.push(TableOption::append_only(span));
+        }
         let comment = self.parse_comment()?;
         let (mut partitioned_by, mut options) = (Vec::new(), Vec::new());
         if self.accept("PARTITIONED") {

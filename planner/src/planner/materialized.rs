@@ -116,7 +116,7 @@ impl ScriptPlanner<'_> {
             let now = self.session.catalog.exact_table(&stored.name);
             let Some(now) = now.filter(|now| now.view_id() == Some(&id)) else { continue };
             let mut table = Arc::unwrap_or_clone(stored);
-            table.attributes.indexes = now.attributes.indexes.clone();
+            table.attributes.indexes.clone_from(&now.attributes.indexes);
             self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
         }
     }

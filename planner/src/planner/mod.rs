@@ -23,6 +23,7 @@ mod sources;
 mod subscriptions;
 mod tables;
 mod transactions;
+mod uncommitted;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -132,6 +133,7 @@ impl Planner {
             run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
             let is_implicit = script.variables.contains_key(transaction::IMPLICIT_VARIABLE);
             run.set_user(&script.variables);
+            run.assume_uncommitted_served();
             for (statement, (has_bare_decimal, qualified)) in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
@@ -287,7 +289,10 @@ impl<'a> ScriptPlanner<'a> {
             _ => false,
         };
         let before = (!checks_itself).then(|| self.session.catalog.clone());
+        let temporary =
+            uncommitted::reads_rows(&parsed.statement).then(|| self.inline_uncommitted());
         self.dispatch(parsed)?;
+        temporary.flatten().inspect(|before| self.forget_inlined(before));
         self.await_rebuilds();
         if let Some(before) = before {
             define::check_views_intact(&before, &self.session.catalog)?;

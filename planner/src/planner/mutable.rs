@@ -114,7 +114,10 @@ impl ScriptPlanner<'_> {
         }
         let stored = stored.with_layout(layout, first);
         let mut newest = stored.serving(first.max(view.record.build));
-        Arc::make_mut(&mut newest.table).attributes.indexes = view.table.attributes.indexes.clone();
+        Arc::make_mut(&mut newest.table)
+            .attributes
+            .indexes
+            .clone_from(&view.table.attributes.indexes);
         self.job_of(rebuilt, &newest)?;
         rebuilt.catalog.put_relation(Relation::Table(Arc::clone(&newest.table)));
         if unbuilt.is_some() {

@@ -29,6 +29,7 @@ impl Planner {
     pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
         let mut run = ScriptPlanner::new(self, session, &script.base_directory);
         run.set_user(&script.variables);
+        run.inline_uncommitted();
         run.parameter_fields(&script.text)
     }
 }

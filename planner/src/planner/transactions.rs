@@ -24,7 +24,7 @@ enum Effect<'a> {
     None,
     /// The rows of these tables.
     Rows(Vec<&'a Ident>),
-    /// Definitions, jobs, users or files, all of which change at once.
+    /// Definitions, jobs, users or files.
     Definitions,
 }
 
@@ -93,7 +93,6 @@ impl<'a> Effect<'a> {
 /// Returns whether a statement needs the rows of earlier statements to be committed.
 fn needs_committed_rows(statement: &Statement) -> bool {
     match statement {
-        Statement::CreateView(_) => true,
         Statement::Materialized(command) => !matches!(
             **command,
             ViewCommand::Show
@@ -165,11 +164,11 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    /// Tells the open transaction if a statement has done something that it cannot undo.
+    /// Marks a statement of a transaction that changes definitions, jobs, users or files.
     pub(super) fn note_definition(&mut self, statement: &Statement) {
         let settings = &self.session.settings;
         // The definitions of a script without a session end with that script.
-        if settings.is_in_transaction()
+        if self.is_in_transaction()
             && settings.timeline() == TimelineUse::Writes
             && matches!(Effect::of(statement), Effect::Definitions)
         {
@@ -263,7 +262,7 @@ impl ScriptPlanner<'_> {
         if let Some(table) = table.managed() {
             self.push(Step::Transaction(TransactionStep::Truncate(table)));
         }
-        if !self.is_implicit {
+        if !self.is_implicit && !table.constraints.is_append_only {
             return self.write(&delete, span);
         }
         // As after a TRUNCATE that runs by itself, the table stays append-only, and its views are rebuilt.

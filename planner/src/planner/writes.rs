@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_catalog::{Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_core::connector::timeline::is_managed_directory;
 use sqlparser::tokenizer::Span;
 
@@ -44,12 +44,33 @@ impl ScriptPlanner<'_> {
     ) -> Result<Arc<TableDefinition>, SqlErrors> {
         let mut table = query::written_table(self.context(), write)?;
         self.check_own_files(&table, span)?;
+        self.check_not_append_only(write, &table)?;
         self.flush()?;
         self.check_reached(span)?;
         if !matches!(write.verb, Verb::Insert(..)) && write.locked.is_none() {
             table = self.make_mutable(&table, write.table.span)?;
         }
         Ok(table)
+    }
+
+    /// Refuses to change rows in the directory of a table that is declared APPEND ONLY.
+    fn check_not_append_only(
+        &self,
+        write: &Write,
+        table: &TableDefinition,
+    ) -> Result<(), SqlError> {
+        if !write.changes_existing_rows() {
+            return Ok(());
+        }
+        let others = self.session.layers().flat_map(Catalog::tables);
+        let mut declared = others.filter(|other| other.constraints.is_append_only);
+        let path = table.options.get("path");
+        let Some(owner) = declared.find(|other| other.options.get("path") == path) else {
+            return Ok(());
+        };
+        let message =
+            format!("cannot update or delete rows of '{}': it is APPEND ONLY", owner.name);
+        Err(SqlError::at(SqlErrorCode::InvalidStatement, write.table.span, message))
     }
 
     /// Plans an INSERT or a statement set.

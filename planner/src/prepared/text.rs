@@ -61,6 +61,21 @@ impl StatementText {
         &self.text
     }
 
+    /// Returns the number of characters before it in the text that was split.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start(&self) -> usize {
+        self.start
+    }
+
+    /// Returns whether it begins with a keyword of DDL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn defines(&self) -> bool {
+        use Keyword::{ALTER, COMMENT, CREATE, DROP, GRANT, REVOKE};
+        matches!(self.keyword(0), CREATE | ALTER | DROP | GRANT | REVOKE | COMMENT)
+    }
+
     /// Returns the tokens, without whitespace and comments.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
         self.tokens.iter().map(|(token, _)| token)

@@ -13,6 +13,7 @@ use crate::statement::short_name;
 /// The keys under which constraints are among [`CreateTable::options`], because that struct can get
 /// no new field. The name of a column follows `DEFAULT_OF` and `IDENTITY_OF`.
 const ENFORCED_KEY: &str = "the enforced PRIMARY KEY";
+const APPEND_ONLY: &str = "the clause APPEND ONLY";
 const DEFAULT_OF: &str = "the DEFAULT of ";
 const IDENTITY_OF: &str = "the IDENTITY of ";
 /// The name of the constraint follows, or else a period and the name of its column, if any.
@@ -54,6 +55,12 @@ pub(crate) struct OnConflict {
 }
 
 impl Write {
+    /// Returns whether it updates or deletes rows.
+    pub(crate) fn changes_existing_rows(&self) -> bool {
+        self.locked.is_none()
+            && (!matches!(self.verb, Verb::Insert(..)) || !self.assignments.is_empty())
+    }
+
     /// Creates a statement without clauses.
     pub(crate) fn new(verb: Verb, table: Ident) -> Self {
         Self {
@@ -143,6 +150,11 @@ impl TableOption {
         }
     }
 
+    /// Encodes APPEND ONLY.
+    pub(crate) fn append_only(span: Span) -> Self {
+        Self { key: APPEND_ONLY.to_owned(), value: String::new(), key_span: span, value_span: span }
+    }
+
     /// Encodes the DEFAULT of a column.
     pub(crate) fn default_of(column: &str, sql: &str, key_span: Span, value_span: Span) -> Self {
         Self { key: format!("{DEFAULT_OF}{column}"), value: sql.to_owned(), key_span, value_span }
@@ -188,13 +200,20 @@ impl TableOption {
         })
     }
 
-    /// Returns whether it encodes an enforced key, a DEFAULT, an identity or a CHECK.
+    /// Returns whether it encodes an enforced key, APPEND ONLY, a DEFAULT, an identity or a CHECK.
     pub(crate) fn is_constraint(&self) -> bool {
-        [ENFORCED_KEY, DEFAULT_OF, IDENTITY_OF, CHECK].iter().any(|it| self.key.starts_with(it))
+        [ENFORCED_KEY, APPEND_ONLY, DEFAULT_OF, IDENTITY_OF, CHECK]
+            .iter()
+            .any(|it| self.key.starts_with(it))
     }
 }
 
 impl CreateTable {
+    /// Returns the position of its APPEND ONLY, if it has one.
+    pub(crate) fn append_only(&self) -> Option<Span> {
+        self.options.iter().find(|option| option.key == APPEND_ONLY).map(|option| option.key_span)
+    }
+
     /// Returns the position of its PRIMARY KEY, if that is enforced.
     pub(crate) fn enforced_key(&self) -> Option<Span> {
         self.options.iter().find(|it| it.key == ENFORCED_KEY).map(|it| it.key_span)

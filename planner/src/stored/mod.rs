@@ -31,7 +31,7 @@ const FORMAT: Format = Format::new("catalog", document::VERSION);
 
 /// The form in which definitions are stored.
 #[doc(hidden)]
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Form {
     /// With hidden options, which release 0.3 reads.
     #[default]

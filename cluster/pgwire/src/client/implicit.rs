@@ -96,6 +96,7 @@ fn needs_transaction(command: &Command, following: Following<'_>) -> bool {
 fn may_write(sql: &StatementText) -> bool {
     use Keyword::{DELETE, EXECUTE, INSERT, LOCK, SHARE, TRUNCATE, UPDATE};
     matches!(sql.keyword(0), TRUNCATE | LOCK | EXECUTE)
+        || sql.defines()
         || has_any(sql, &[INSERT, UPDATE, DELETE, SHARE])
 }
 

@@ -70,7 +70,8 @@ impl Outside {
         let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&files))]);
         let context = ConnectorContext { storage, clock };
         let mut outside = Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
+                .offline(&context.clock),
             leases: LeaseStore::open(&context)?.names().await?,
             files,
             context,

@@ -13,7 +13,7 @@ use std::time::Duration;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_relation::{Change, Part};
 
-use self::record::{Entry, Record, Stored, Summary};
+use self::record::{CatalogHead, Entry, Record, Stored, Summary};
 use self::relation::{Relation, Run};
 use crate::schedule::{Outcome, RelationId, Schedule, ViewShape};
 
@@ -173,6 +173,11 @@ impl State {
         self.log.at
     }
 
+    /// Returns the last change of the catalog.
+    pub(crate) fn catalog(&self) -> Option<&CatalogHead> {
+        self.log.catalog.as_ref()
+    }
+
     /// Returns the durable state.
     pub(crate) fn summary(&self) -> Summary {
         let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
@@ -193,6 +198,7 @@ impl State {
         match &entry {
             Entry::Define { definition, .. } => self.register(definition).note_recorded(at),
             Entry::Drop => return self.remove(url),
+            Entry::Catalog { head, .. } => self.log.catalog = Some(head.clone()),
             _ => {}
         }
         let relation = self.relations.get_mut(url).filter(|it| !it.stored.ignores(&entry));
@@ -247,7 +253,7 @@ impl State {
                 relation.is_history_full = false;
                 self.count_subscribers(url);
             }
-            Entry::Define { .. } | Entry::Switch { .. } | Entry::Drop => {}
+            Entry::Define { .. } | Entry::Switch { .. } | Entry::Drop | Entry::Catalog { .. } => {}
         }
         if may_break_views {
             let dependents: Vec<_> = self.schedule.dependents(id).collect();

@@ -116,6 +116,18 @@ pub(crate) enum Entry {
     Switch { at: Timestamp },
     /// Removes the relation.
     Drop,
+    /// Since version 4: changes the catalog. It belongs to no relation, so its URL is empty.
+    Catalog { head: CatalogHead, frees_space: bool },
+}
+
+/// A version of the catalog.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CatalogHead {
+    /// The text of its head.
+    pub text: Arc<str>,
+    /// The entity tag of the snapshot that it replaces. A snapshot with another tag is not older.
+    pub replaces: Option<String>,
 }
 
 impl Entry {
@@ -351,7 +363,7 @@ impl Stored {
                 self.changes.retain(|change| change.at > until);
                 self.lost_until = self.lost_until.max(until);
             }
-            Entry::Drop => {}
+            Entry::Drop | Entry::Catalog { .. } => {}
         }
     }
 
@@ -395,6 +407,9 @@ pub(crate) struct Summary {
     pub(crate) at: Timestamp,
     /// The numbers of the records that fence earlier leaders, which are not deleted.
     pub(crate) fences: VecDeque<u64>,
+    /// Since version 4: the last change of the catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) catalog: Option<CatalogHead>,
     pub(crate) relations: BTreeMap<String, Stored>,
     /// Since version 4: what each restore has discarded, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -421,7 +436,9 @@ impl Summary {
                 let new = || Stored::new(Arc::clone(definition));
                 self.relations.entry(url.clone()).or_insert_with(new);
             }
-            if matches!(entry, Entry::Drop) {
+            if let Entry::Catalog { head, .. } = entry {
+                self.catalog = Some(head);
+            } else if matches!(entry, Entry::Drop) {
                 self.relations.remove(&url);
             } else if let Some(relation) = self.relations.get_mut(&url) {
                 relation.apply(entry, at);

@@ -1,22 +1,21 @@
 //! Plans a script in its session. [`restored`] finds the settings and semantics of a restored one.
 
+mod planned;
 mod replanning;
 mod restored;
 mod settings;
+mod transactions;
 mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arrow::datatypes::Field;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
-use rainstorm_catalog::{Catalog, Change, Namespace};
+use rainstorm_catalog::Catalog;
 use rainstorm_core::Error;
-use rainstorm_core::semantics::Semantics;
 use rainstorm_core::storage::Storage;
-use rainstorm_core::time::Zone;
 use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::location::Locations;
@@ -26,9 +25,9 @@ use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::settings::{ReadSettings, TimelineUse};
+use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::steps::{JobPlan, Script, Step};
-use rainstorm_planner::transaction::{SETTING_PREFIX, TransactionLimits};
+use rainstorm_planner::transaction::SETTING_PREFIX;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_planner::{Accounts, Needs, Planner};
 use rainstorm_proto::client::ExecuteRequest;
@@ -36,10 +35,12 @@ use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::planned::Planned;
 pub(crate) use self::replanning::{ReplanInputs, Replanner};
 use self::settings::{
     default_parallelism, reset_default_parallelism, reset_restored, reset_script_state,
 };
+pub(crate) use self::transactions::Seen;
 pub(crate) use self::views::{RESTORED_VARIABLE, SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 use self::views::{connect_moved_view, connect_sink};
 use crate::events::Stop;
@@ -47,6 +48,7 @@ use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
+use crate::session::uncommitted::OpenDefinitions;
 use crate::upgrade::view_graph::MOVED_VARIABLE;
 use crate::users::Users;
 
@@ -55,88 +57,13 @@ pub(crate) const JOB_NAME: &str = "pipeline.name";
 /// The setting that limits how long a statement may take.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
 
-/// A planned script.
-pub(crate) struct Planned {
-    session: Session,
-    /// What it was planned against, if it belongs to a session.
-    base: Option<(Arc<Snapshot>, Arc<SessionState>)>,
-    pub(crate) steps: Vec<Step>,
-    /// Its user, unless it has the rights of the cluster key.
-    pub(crate) user: Option<User>,
-    /// The users that it knows, and the privileges that it relies on.
-    pub(crate) accounts: Accounts,
-    pub(crate) needs: Needs,
-    /// The `statement-timeout` of each step.
-    pub(crate) timeouts: Vec<Option<Duration>>,
-    /// The semantics of each of its jobs.
-    pub(crate) semantics: Vec<Semantics>,
-    /// Whether it keeps results of an earlier release that have been corrected since.
-    pub(crate) keeps_old_results: bool,
-    /// The session time zone of each step.
-    pub(crate) zones: Vec<Zone>,
-    /// How it reads, until a step says otherwise.
-    pub(crate) reads: ReadSettings,
-    /// The name that `pipeline.name` gives it.
-    pub(crate) job_name: Option<String>,
-    /// The settings in effect before the script.
-    pub(crate) settings: BTreeMap<String, String>,
-    /// What it took from the catalog and from files.
-    pub(crate) definitions: Definitions,
-    /// The settings after the script that say where its checkpoints are kept.
-    pub(crate) checkpoint_storage: BTreeMap<String, String>,
-    /// The inputs for planning it at another parallelism.
-    pub(crate) replan_inputs: Arc<ReplanInputs>,
-}
-
-impl Planned {
-    /// Returns what it changes in the shared catalog.
-    pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
-        let since =
-            |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
-        self.base.as_ref().map(since).unwrap_or_default()
-    }
-
-    /// Returns the catalog as it is after the script.
-    pub(crate) fn catalog(&self) -> &Catalog {
-        &self.session.catalog
-    }
-
-    /// Returns the catalog that it was planned against, if it belongs to a session.
-    pub(crate) fn shared_catalog(&self) -> Option<&Arc<Snapshot>> {
-        self.base.as_ref().map(|(shared, _)| shared)
-    }
-
-    /// Returns the state that its session had, if it belongs to one.
-    pub(crate) fn session_state(&self) -> Option<&Arc<SessionState>> {
-        self.base.as_ref().map(|(_, own)| own)
-    }
-
-    /// Returns the limits of transactions that its session has after it.
-    pub(crate) fn transaction_limits(&self) -> TransactionLimits {
-        self.session.settings.transaction_limits()
-    }
-
-    /// Returns the jobs that take checkpoints, with their semantics.
-    fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
-        self.jobs().filter(|(plan, _)| is_durable(plan))
-    }
-
-    /// Returns all jobs, with their semantics.
-    fn jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
-        let jobs = self.steps.iter().filter_map(|step| match step {
-            Step::Job(plan) => Some(plan.as_ref()),
-            _ => None,
-        });
-        jobs.zip(self.semantics.iter().copied())
-    }
-}
-
 /// Plans scripts. The default parallelism is the number of available slots.
 pub(crate) struct ScriptPlanner {
     pub(crate) planner: Planner,
     clock: ClockRef,
     pub(crate) catalog: SharedCatalog,
     pub(crate) sessions: Sessions,
+    pub(crate) uncommitted: OpenDefinitions,
     pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
@@ -155,6 +82,7 @@ impl ScriptPlanner {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
                 .in_cluster(timeline, &node.members),
             sessions: Sessions::default(),
+            uncommitted: OpenDefinitions::default(),
             users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
@@ -174,6 +102,16 @@ impl ScriptPlanner {
         request: &ExecuteRequest,
         resumed: Option<&str>,
     ) -> Result<Planned, Stop> {
+        Box::pin(self.plan_after(self.transaction_of(request).as_deref(), request, resumed)).await
+    }
+
+    /// Like [`plan`](Self::plan), with the definitions of the transaction that has this id.
+    pub(crate) async fn plan_after(
+        &self,
+        transaction: Option<&str>,
+        request: &ExecuteRequest,
+        resumed: Option<&str>,
+    ) -> Result<Planned, Stop> {
         let request = &*self.users.with_role(request, resumed.is_some()).await?;
         if let Some(name) = resumed {
             return self.plan_or_restore(Session::default(), request, Some(name)).await;
@@ -181,10 +119,11 @@ impl ScriptPlanner {
         if request.session.is_empty() {
             return self.plan_standalone(request).await;
         }
-        let shared = self.catalog.snapshot().await?;
+        let seen = self.seen_by(transaction).await?;
         let own = self.sessions.begin(&request.session)?;
-        let planned = self.plan_or_restore(session_of(&shared, &own), request, None).await?;
-        Ok(Planned { base: Some((shared, own)), ..planned })
+        let planned = self.plan_or_restore(seen.session(&own), request, None).await?;
+        let (uncommitted, conflict) = (seen.uncommitted, seen.conflict);
+        Ok(Planned { base: Some((seen.snapshot, own)), uncommitted, conflict, ..planned })
     }
 
     /// Plans a script that uses only the given definitions, and any `choices` that have been made.
@@ -248,7 +187,7 @@ impl ScriptPlanner {
     ) -> Result<BTreeMap<usize, Field>, Stop> {
         let request = &*self.users.with_role(request, false).await?;
         let own = self.sessions.get(&request.session).unwrap_or_default();
-        let session = session_of(&*self.catalog.snapshot().await?, &own);
+        let session = self.seen_by(self.transaction_of(request).as_deref()).await?.session(&own);
         let planner = self.planner.with_accounts(&self.accounts(request).await?, &Needs::default());
         let script = script_of(request);
         let inference = FileInference::new(self.storage.clone(), InferredTables::default());
@@ -282,14 +221,24 @@ impl ScriptPlanner {
 
     /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing,
     /// if another script has changed the same state in the meantime: then it must be planned again.
-    pub(crate) async fn commit(&self, session: &str, planned: &Planned) -> Result<bool, Stop> {
+    ///
+    /// Unless it `commits_catalog`, it keeps only the state of the session.
+    pub(crate) async fn commit(
+        &self,
+        session: &str,
+        planned: &Planned,
+        commits_catalog: bool,
+    ) -> Result<bool, Stop> {
         let Some((shared, own)) = &planned.base else { return Ok(true) };
-        let Session { catalog, temporary, settings } = &planned.session;
+        let Session { catalog, temporary, settings, .. } = &planned.session;
         let changes_own = *temporary != own.temporary || *settings != own.settings;
         if changes_own && self.sessions.get(session).is_some_and(|current| current != *own) {
             return Ok(false);
         }
-        if *catalog != shared.catalog && !self.catalog.commit(shared, catalog).await? {
+        if commits_catalog
+            && *catalog != shared.catalog
+            && !self.catalog.commit(shared, catalog).await?
+        {
             return Ok(false);
         }
         if changes_own {
@@ -363,6 +312,8 @@ impl ScriptPlanner {
             definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,
             base: None,
+            uncommitted: None,
+            conflict: None,
             user,
             accounts,
             needs,
@@ -398,7 +349,7 @@ fn timeline_use(request: &ExecuteRequest) -> TimelineUse {
 
 pub(crate) fn session_of(shared: &Snapshot, own: &SessionState) -> Session {
     let SessionState { temporary, settings } = own.clone();
-    Session { catalog: shared.catalog.clone(), temporary, settings }
+    Session { catalog: shared.catalog.clone(), temporary, settings, ..Session::default() }
 }
 
 pub(crate) fn script_of(request: &ExecuteRequest) -> Script {

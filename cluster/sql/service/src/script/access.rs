@@ -156,12 +156,16 @@ impl ScriptRun {
         let Some(user) = self.user.as_ref().filter(|_| !needs.is_empty()) else {
             return steps.await;
         };
-        let ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
+        let planner @ ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
+        let transaction = self.transaction().map(|open| open.id.clone());
         let mut changes = catalog.changes();
         let revoked = async {
             loop {
                 let changed_users = users.changed();
-                let (snapshot, accounts) = (catalog.snapshot().await?, users.for_planner().await?);
+                let (snapshot, accounts) = (
+                    planner.seen_by(transaction.as_deref()).await?.snapshot,
+                    users.for_planner().await?,
+                );
                 if let Err(error) = needs.check(&user.identity, &snapshot.catalog, &accounts) {
                     return Err(SqlErrors::from(SqlError { line: 0, ..error }).into());
                 }

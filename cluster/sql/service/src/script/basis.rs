@@ -7,7 +7,7 @@ use rainstorm_catalog::{Catalog, Difference, Namespace};
 use rainstorm_planner::Needs;
 use rainstorm_planner::user::{Role, User};
 
-use crate::planning::{Planned, ScriptPlanner};
+use crate::planning::{Planned, ScriptPlanner, Seen};
 use crate::session::catalog::Snapshot;
 
 /// The definitions and privileges that a plan was made with.
@@ -39,8 +39,15 @@ impl Basis {
     }
 
     /// Returns whether planning the statement again for this user would give the same plan.
-    pub(super) async fn holds(&self, identity: Option<&str>, planner: &ScriptPlanner) -> bool {
-        let Ok(snapshot) = planner.catalog.snapshot().await else { return false };
+    pub(super) async fn holds(
+        &self,
+        identity: Option<&str>,
+        transaction: Option<&str>,
+        planner: &ScriptPlanner,
+    ) -> bool {
+        let Ok(Seen { snapshot, conflict: None, .. }) = planner.seen_by(transaction).await else {
+            return false;
+        };
         if identity != self.user.as_ref().map(|user| user.identity.as_str())
             || !self.advance(&snapshot)
         {

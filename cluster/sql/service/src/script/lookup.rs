@@ -98,7 +98,9 @@ impl Scripts {
         let implicit = request.variables.get(IMPLICIT_VARIABLE);
         let transaction = implicit.map(|id| self.implicit_transaction(id)).transpose()?;
         if let Some(transaction) = &transaction {
-            if plan.path.view.is_some() {
+            if transaction.has_definitions() {
+                return Ok(false);
+            } else if plan.path.view.is_some() {
                 let _turn = transaction.turn.lock().await;
                 self.commit_implicit(transaction, &floor).await?;
             } else if !lookup.values.is_empty() && transaction.has_changed(plan.path.relation.url())
@@ -179,7 +181,7 @@ impl Scripts {
     ) -> Option<Arc<LookupPlan>> {
         let plan = lock(&self.lookups.0).get(&(session.to_owned(), shape)).cloned()?;
         let is_current = plan.session.as_ptr() == Arc::as_ptr(&self.planner.sessions.get(session)?)
-            && plan.basis.holds(user, &self.planner).await;
+            && plan.basis.holds(user, None, &self.planner).await;
         is_current.then_some(plan)
     }
 

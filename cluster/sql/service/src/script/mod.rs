@@ -9,6 +9,7 @@
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
 //! - [`write`], [`mutable`]: change rows without a job, and protect readers from such changes
 //! - [`transaction`]: keeps such changes until COMMIT
+//! - [`split`]: runs a script statement by statement if its transactions change definitions
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
@@ -44,6 +45,7 @@ mod remove;
 pub(crate) mod resume;
 mod sessions;
 pub(crate) mod sources;
+mod split;
 mod start;
 mod step;
 pub(crate) mod stop;
@@ -59,6 +61,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
@@ -86,6 +89,7 @@ use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
 use self::pipelines::Pipelines;
 use self::reading::Reader;
+use self::transaction::alterations::Checked;
 use self::transaction::implicit::ImplicitControl;
 use self::transaction::{Current, Transactions};
 use self::views::warnings::ViewWarnings;
@@ -147,6 +151,11 @@ impl Scripts {
             self.control_implicit(control, &request, &events).boxed().await
         } else {
             match self.answer_unplanned(&request, &events).boxed().await.transpose() {
+                None if resumed.is_none()
+                    && let Some(parts) = split::parts(&request) =>
+                {
+                    self.run_parts(&request, parts, &events).boxed().await
+                }
                 None => Arc::clone(&self).run(request, resumed, &events).await,
                 Some(answered) => answered,
             }
@@ -180,6 +189,7 @@ impl Scripts {
             request.variables.remove(RUN_ID);
         }
         tables::identify_run(&mut request);
+        let alterations = self.transactions.alterations.count();
         let mut current = self.enter_transaction(&request);
         let name = resumed.as_ref().map(|resumed| &*resumed.name);
         let planned = self.plan(&mut request, name, &mut current, events).await;
@@ -187,6 +197,8 @@ impl Scripts {
         let mut script = ScriptRun::new(self, &request, &planned, current)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();
+        script.alterations = alterations;
+        script.may_replan = resumed.is_none() && matches!(steps.first(), Some(Step::Write(_)));
         script.started_by = script.scripts.started_by(&request).await;
         let admitted = script.admit(&steps).await;
         script.undoing_on_error(admitted).await?;
@@ -206,12 +218,26 @@ impl Scripts {
         let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
         let ended =
             script.while_permitted(&planned.needs, script.steps(steps, events).boxed()).await;
+        if script.is_replanned() {
+            let scripts = Arc::clone(&script.scripts);
+            drop(script);
+            return scripts.run_again(request, events).await;
+        }
         let ended = ended.map_err(|stop| script.quoting.stop(stop));
         script.leave_transaction(&request, ends, &ended);
         if ended.is_err() {
             script.scripts.warn_of_unpurged(&purges, events).await;
         }
         script.undoing_on_error(ended).await.map(|()| script.written.get())
+    }
+
+    /// Like [`run`](Self::run), with a type that allows recursion.
+    fn run_again(
+        self: Arc<Self>,
+        request: ExecuteRequest,
+        events: &Events,
+    ) -> BoxFuture<'_, Result<Timestamp, Stop>> {
+        self.run(request, None, events).boxed()
     }
 }
 
@@ -259,6 +285,12 @@ pub(crate) struct ScriptRun {
     reader: std::sync::Mutex<Reader>,
     transaction: std::sync::Mutex<Current>,
     limits: TransactionLimits,
+    /// The number of transactions that had altered tables when it was planned.
+    alterations: u64,
+    /// Whether it begins with a write, and so can start again if that finds its table altered.
+    may_replan: bool,
+    /// What its writes have found after locking their tables.
+    writes: std::sync::Mutex<Checked>,
     /// The timestamp of its last write.
     written: Floor,
     /// The inputs for planning its jobs at another parallelism.
@@ -310,6 +342,9 @@ impl ScriptRun {
             reader: reader.into(),
             transaction: transaction.into(),
             limits: planned.transaction_limits(),
+            alterations: 0,
+            may_replan: false,
+            writes: std::sync::Mutex::default(),
             written: Floor::default(),
             location: Location::new(&name, &planned.checkpoint_storage),
             name,

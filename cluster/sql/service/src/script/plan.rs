@@ -13,6 +13,8 @@ use rainstorm_proto::client::execute_event::Event;
 use super::access::{log_ddl, may_remove_privileges};
 use super::full_disk::deleted_by;
 use super::transaction::Current;
+use super::transaction::definitions::defines_in_transaction;
+use super::transaction::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
 use crate::planning::{JOB_NAME, Planned};
@@ -42,9 +44,10 @@ impl Scripts {
         let (state, delay, user) =
             (JobState::Created, LISTING_DELAY, user.as_ref().map(User::name));
         let listing = || Listing { name: name.as_deref(), user, state, delay, rows_out };
-        let mut left = None;
+        let mut left: Option<Arc<Transaction>> = None;
         loop {
-            let planning = Box::pin(self.planner.plan(request, resumed));
+            let id = left.clone().or_else(|| transaction.get()).map(|open| open.id.clone());
+            let planning = Box::pin(self.planner.plan_after(id.as_deref(), request, resumed));
             let planned = if resumed.is_some() {
                 planning.await
             } else {
@@ -57,13 +60,16 @@ impl Scripts {
                 (*transaction, left) = (Current::None, Some(implicit));
                 continue;
             }
-            let planned = planned?;
-            transaction.admit(&planned.steps)?;
+            let mut planned = planned?;
+            transaction.admit(&planned)?;
             self.authorize(request, &planned, resumed.is_some()).await?;
             // A statement that has been refused so far commits nothing.
             if let Some(implicit) = left.take() {
                 let _turn = implicit.turn.lock().await;
                 self.commit_implicit(&implicit, &self.floors.of(request)).await?;
+                if planned.uncommitted.is_some() {
+                    continue;
+                }
             }
             if let Some(wait) = self.removal_wait(request, &planned, transaction) {
                 let timeout = planned.timeouts.first().copied().flatten();
@@ -71,22 +77,40 @@ impl Scripts {
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
                 continue;
             }
-            let steps = if resumed.is_none() { &planned.steps[..] } else { &[] };
-            Box::pin(self.check_first_changes(&planned)).await?;
-            let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
-            // The commit is never interrupted: the cached catalog must match the stored one.
-            let committed = self.planner.commit(&request.session, &planned).await;
-            // The first DELETE of a table changes its definition.
-            let deleted = deleted_by(&planned.steps);
-            if self.with_remedy(&deleted, committed).await? {
-                if resumed.is_none() {
-                    log_ddl(&planned);
-                }
-                Box::pin(self.follow_commit(&planned)).await;
+            let (open, is_resumed) = (transaction.get(), resumed.is_some());
+            if Box::pin(self.keep(request, &mut planned, open, is_resumed)).await? {
                 self.remember_insert(request, &planned);
                 return Ok(planned);
             }
         }
+    }
+
+    /// Commits what a script defines, or leaves that to its transaction. Returns `false` if the script must be
+    /// planned again.
+    async fn keep(
+        self: &Arc<Self>,
+        request: &ExecuteRequest,
+        planned: &mut Planned,
+        transaction: Option<Arc<Transaction>>,
+        is_resumed: bool,
+    ) -> Result<bool, Stop> {
+        Box::pin(self.check_first_changes(planned)).await?;
+        if let Some(transaction) = transaction.filter(|_| defines_in_transaction(planned)) {
+            return self.define_in(&transaction, request, planned).await;
+        }
+        let steps = if is_resumed { &[] } else { &planned.steps[..] };
+        let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
+        // The commit is never interrupted: the cached catalog must match the stored one.
+        let committed = self.planner.commit(&request.session, planned, true).await;
+        // The first DELETE of a table changes its definition.
+        let is_committed = self.with_remedy(&deleted_by(&planned.steps), committed).await?;
+        if is_committed {
+            if !is_resumed {
+                log_ddl(planned);
+            }
+            Box::pin(self.follow_commit(planned)).await;
+        }
+        Ok(is_committed)
     }
 
     /// Brings the catalog's format, the views and the sinks into line with a script that has been committed.

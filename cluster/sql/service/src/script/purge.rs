@@ -69,7 +69,17 @@ impl Scripts {
         if purges.is_empty() {
             return Ok(None);
         }
-        for purge in &purges {
+        self.check_unused(session, &purges).await?;
+        let guard = self.purging.lock().await;
+        for purge in &purged_by(certain(steps)) {
+            self.mark(name_of(purge)).await?;
+        }
+        Ok(Some(guard))
+    }
+
+    /// Refuses to delete a directory that a job or another session uses.
+    pub(super) async fn check_unused(&self, session: &str, purges: &[Purge]) -> Result<()> {
+        for purge in purges {
             if let Some(user) = self.running_user(session, purge).await? {
                 let Purge { table, directory, .. } = purge;
                 return Err(Error::Invalid(format!(
@@ -78,11 +88,17 @@ impl Scripts {
                 )));
             }
         }
-        let guard = self.purging.lock().await;
-        for purge in &purged_by(certain(steps)) {
-            self.mark(name_of(purge)).await?;
+        Ok(())
+    }
+
+    /// Deletes a directory without a client, unless the catalog uses it.
+    pub(super) async fn discard(&self, directory: &str) {
+        let name = directory.rsplit('/').next().unwrap_or(directory);
+        let _guard = self.purging.lock().await;
+        if let Err(error) = async { self.mark(name).await.and(self.finish_purge(name).await) }.await
+        {
+            tracing::warn!(directory, %error, "cannot delete the directory of a table yet");
         }
-        Ok(Some(guard))
     }
 
     /// Runs the step of a PURGE.

@@ -10,7 +10,6 @@ use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
-use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};

@@ -88,10 +88,7 @@ impl ScriptRun {
                 self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
                 send(events, Event::Message(created.message)).await
             }
-            Step::Purge(purge) => {
-                self.transaction().inspect(|transaction| transaction.forget(&purge.directory));
-                self.scripts.purge(&purge, events).boxed().await
-            }
+            Step::Purge(purge) => self.scripts.purge(&purge, events).boxed().await,
             Step::View(step) if step.is_implied => {
                 self.waiting(timeout, events, self.await_rebuild(&step, events).boxed()).await
             }

@@ -125,7 +125,7 @@ impl ScriptRun {
         result
     }
 
-    async fn undo(&self, created: &CreatedTable) -> Result<(), Error> {
+    pub(super) async fn undo(&self, created: &CreatedTable) -> Result<(), Error> {
         let planner = &self.scripts.planner;
         if created.table.temporary {
             if let Some(state) = planner.sessions.get(&self.session) {

@@ -1,24 +1,28 @@
-//! The shared catalog: a head and its pages in SDFS, cached by the leader.
+//! The shared catalog, cached by the leader.
 //!
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
 //! committed only if that snapshot is still current. A catalog in an older format is upgraded in
 //! memory. It is stored in the current format by the first commit.
+//!
+//! A change commits in a record of the timeline. The head in SDFS is then replaced, so that other programs
+//! can read and repair the catalog. The record counts only while the head that it replaces is in place.
 
 use std::sync::{Arc, Mutex};
 
-use futures::future::try_join_all;
+use futures::future::{OptionFuture, try_join_all};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutResult, UpdateVersion};
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Change};
+use rainstorm_catalog::{Catalog, Change, Namespace};
+use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::{CatalogFiles, Form, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
-use rainstorm_timeline::Opener;
+use rainstorm_timeline::{CatalogHead, Opener, Timeline, WithCatalog, stored_catalog};
 use tokio::sync::watch;
 
 use super::dropped::{Dropped, names_in};
@@ -40,6 +44,15 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
+    /// Creates the version that only a transaction sees. It cannot be the base of a commit.
+    pub(crate) fn uncommitted(catalog: Catalog) -> Arc<Self> {
+        Arc::new(Self { catalog, ..Self::default() })
+    }
+
+    fn e_tag(&self) -> Option<String> {
+        self.version.as_ref()?.e_tag.clone()
+    }
+
     /// Returns whether a statement has dropped the view with this id or the log with this URL. If the
     /// catalog lacks it for any other reason, its files must stay.
     pub(crate) fn has_dropped(&self, name: &str) -> bool {
@@ -65,6 +78,8 @@ pub(crate) struct SharedCatalog {
     planner: Planner,
     /// `None` outside a running cluster.
     timeline: Option<Arc<Opener>>,
+    /// Set if it reads the timeline of a cluster that is not running.
+    offline_clock: Option<ClockRef>,
     members: Option<MembershipRef>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
@@ -78,6 +93,7 @@ impl SharedCatalog {
             store,
             planner,
             timeline: None,
+            offline_clock: None,
             members: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
@@ -85,7 +101,12 @@ impl SharedCatalog {
         }
     }
 
-    /// Lets commits hold back the jobs of sinks that gain columns.
+    /// Makes it find a last change that only the timeline has, in a cluster that is not running.
+    pub(crate) fn offline(self, clock: &ClockRef) -> Self {
+        Self { offline_clock: Some(Arc::clone(clock)), ..self }
+    }
+
+    /// Makes it commit through the timeline of a leader.
     pub(crate) fn in_cluster(self, timeline: &Arc<Opener>, members: &MembershipRef) -> Self {
         Self { timeline: Some(Arc::clone(timeline)), members: Some(Arc::clone(members)), ..self }
     }
@@ -142,22 +163,50 @@ impl SharedCatalog {
     /// # Errors
     /// `Storage` if the catalog cannot be written.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
-        let (changes, mut widened) = (catalog.changes_since(&base.catalog), catalog.clone());
+        Box::pin(self.commit_with(base, catalog, WithCatalog::default())).await
+    }
+
+    /// Like [`commit`](Self::commit), and commits rows and replacements at the same timestamp.
+    pub(crate) async fn commit_with(
+        &self,
+        base: &Arc<Snapshot>,
+        catalog: &Catalog,
+        others: WithCatalog,
+    ) -> Result<bool> {
+        let (changes, mut catalog) = (catalog.changes_since(&base.catalog), catalog.clone());
         // A sink gains a column together with its input, whichever statement or source adds it.
-        let outdated_builds = widened.widen_sinks(&changes);
-        let catalog = &widened;
-        let (before, after, form) = (Arc::clone(base), catalog.clone(), self.form());
+        let outdated_builds = catalog.widen_sinks(&changes);
+        let (timeline, form) = (self.timeline_of(base).await?, self.form().max(base.stored.form()));
+        if timeline.is_none()
+            && !others.is_empty()
+            && form == Form::Typed
+            && base.stored.form() != form
+        {
+            // A leader looks for a record only if the head is typed.
+            return Box::pin(self.commit(base, &base.catalog)).await.map(|_| false);
+        }
+        check_storable(&catalog, &changes, form, timeline.is_none() && !others.is_empty())?;
+        let (before, after) = (Arc::clone(base), catalog.clone());
         let encode = move || before.stored.next(&before.catalog, &after, form);
         let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
         }
-        let dropped = base.dropped.record((&base.catalog, catalog), &changes, &*self.store).await?;
-        let write =
-            self.write(files, base.version.clone().map_or(PutMode::Create, PutMode::Update));
+        if timeline.is_some() && self.was_replaced(base).await? {
+            *lock(&self.cached) = None;
+            self.changes.send_replace(());
+            return Ok(false);
+        }
+        let dropped =
+            base.dropped.record((&base.catalog, &catalog), &changes, &*self.store).await?;
+        if !others.is_empty() {
+            // A reader of the new rows must not get the old definitions, so it waits for `io`.
+            *lock(&self.cached) = None;
+        }
         // Access can be revoked on a full disk, and space can be freed.
         let adds_nothing = changes.iter().all(|(.., change)| *change == Change::Dropped);
+        let write = Box::pin(self.write(files, base, timeline.as_deref(), adds_nothing, others));
         let written = if adds_nothing { using_reserve(write).await } else { write.await };
         if written.is_ok()
             && let Some(timeline) = self.timeline.as_ref().and_then(|it| it.if_open())
@@ -167,32 +216,110 @@ impl SharedCatalog {
                 timeline.withhold_ticks(url);
             }
         }
-        // After a failure the stored version is unknown, so it is read again.
-        *lock(&self.cached) = written.as_ref().ok().map(|written| {
+        // If the stored version is unknown, it is read again.
+        *lock(&self.cached) = written.as_ref().ok().cloned().flatten().map(|version| {
             Arc::new(Snapshot {
-                catalog: catalog.clone(),
-                version: Some(written.clone().into()),
+                catalog,
+                version: Some(version),
                 is_for_timeline: true,
                 stored,
                 dropped,
             })
         });
         self.changes.send_replace(());
-        written.map(|_| true).map_err(|error| Error::storage("write the catalog", error))
+        written.map(|_| true)
     }
 
-    async fn write(&self, files: CatalogFiles, mode: PutMode) -> object_store::Result<PutResult> {
-        for (name, text) in files.pages {
-            self.store.put(&Path::from(PAGES).join(name), text.into()).await?;
+    /// Returns the timeline, if the changes of this version commit there.
+    async fn timeline_of(&self, base: &Snapshot) -> Result<Option<Arc<Timeline>>> {
+        let opener = self.timeline.as_ref().filter(|_| base.stored.form() == Form::Typed);
+        let timeline = OptionFuture::from(opener.map(Opener::open)).await.transpose()?;
+        Ok(timeline.filter(|timeline| timeline.uses_version_4()))
+    }
+
+    /// Returns whether another program has replaced or removed the head of a version.
+    async fn was_replaced(&self, base: &Snapshot) -> Result<bool> {
+        match self.store.head(&Path::from(PATH)).await {
+            Ok(head) => Ok(head.e_tag != base.e_tag()),
+            Err(object_store::Error::NotFound { .. }) => Ok(true),
+            Err(error) => Err(write_failed(error)),
         }
-        let written =
-            self.store.put_opts(&Path::from(PATH), files.head.into(), mode.into()).await?;
+    }
+
+    /// Stores a change. Returns the version of the new head, or `None` if only the timeline has it for sure.
+    async fn write(
+        &self,
+        files: CatalogFiles,
+        base: &Snapshot,
+        timeline: Option<&Timeline>,
+        frees_space: bool,
+        others: WithCatalog,
+    ) -> Result<Option<UpdateVersion>> {
+        for (name, text) in files.pages {
+            self.store
+                .put(&Path::from(PAGES).join(name), text.into())
+                .await
+                .map_err(write_failed)?;
+        }
+        let version = if let Some(timeline) = timeline {
+            let head = CatalogHead { text: files.head.as_str().into(), replaces: base.e_tag() };
+            timeline.commit_catalog(head, frees_space, others).await?;
+            let Some(version) = self.copy_head(&files.head, base.version.clone()).await else {
+                return Ok(None);
+            };
+            version
+        } else {
+            self.put_head(&files.head, base.version.clone()).await.map_err(write_failed)?
+        };
         for name in files.obsolete {
             if let Err(error) = self.store.delete(&Path::from(PAGES).join(name)).await {
                 tracing::debug!(%error, "a former page of the catalog stays");
             }
         }
-        Ok(written)
+        Ok(Some(version))
+    }
+
+    async fn put_head(
+        &self,
+        text: &str,
+        replaced: Option<UpdateVersion>,
+    ) -> object_store::Result<UpdateVersion> {
+        let mode = replaced.map_or(PutMode::Create, PutMode::Update);
+        self.store
+            .put_opts(&Path::from(PATH), text.to_owned().into(), mode.into())
+            .await
+            .map(Into::into)
+    }
+
+    /// Stores a head that the timeline has committed. The next read repeats that if it fails.
+    async fn copy_head(
+        &self,
+        text: &str,
+        replaced: Option<UpdateVersion>,
+    ) -> Option<UpdateVersion> {
+        let copied = using_reserve(self.put_head(text, replaced)).await;
+        copied
+            .inspect_err(
+                |error| tracing::warn!(%error, "the file of the catalog lacks its last change"),
+            )
+            .ok()
+    }
+
+    /// Returns the last change of the catalog, if the timeline has one.
+    async fn last_change(&self) -> Result<Option<CatalogHead>> {
+        let found = match (&self.timeline, &self.offline_clock) {
+            (Some(opener), _) => opener.open().await.map(|timeline| timeline.catalog()),
+            (None, Some(clock)) => Box::pin(stored_catalog(&self.store, clock)).await,
+            (None, None) => Ok(None),
+        };
+        match found {
+            // The statements that need the timeline report this, and so does each change of the catalog.
+            Err(error) if !is_transient(&error) => {
+                tracing::warn!(%error, "the catalog is read without the timeline, and may lack its last change");
+                Ok(None)
+            }
+            found => found,
+        }
     }
 
     async fn read(&self) -> Result<Snapshot> {
@@ -224,10 +351,17 @@ impl SharedCatalog {
             }
             found => found.map_err(failed)?,
         };
-        let version =
+        let mut version =
             UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
-        let text = text.map_err(|error| Error::Invalid(error.to_string()))?;
+        let mut text = text.map_err(|error| Error::Invalid(error.to_string()))?;
+        if StoredCatalog::form_of(&text) == Form::Typed
+            && let Some(head) =
+                self.last_change().await?.filter(|head| head.replaces == version.e_tag)
+        {
+            text = head.text.to_string();
+            version = self.copy_head(&text, Some(version.clone())).await.unwrap_or(version);
+        }
         let is_for_timeline = StoredCatalog::is_for_timeline(&text);
         let invalid = |errors: SqlErrors| Error::Invalid(errors.to_string());
         let pages = StoredCatalog::pages_of(&text).map_err(invalid)?;
@@ -262,9 +396,37 @@ pub async fn read_catalog(
     Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone().into())
 }
 
+/// Refuses a change that a node of release 0.3 could not take over. `needs_record` says that it has rows.
+fn check_storable(
+    catalog: &Catalog,
+    changes: &[(Namespace, String, Change)],
+    form: Form,
+    needs_record: bool,
+) -> Result<()> {
+    let mut tables = changes.iter().filter_map(|(_, name, _)| catalog.exact_table(name));
+    let feature = if needs_record {
+        "a transaction that changes both definitions and rows"
+    } else if form != Form::Typed && tables.any(|table| table.constraints.is_append_only) {
+        "APPEND ONLY"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Invalid(format!(
+        "{feature} needs release 0.4 on every node; finish the upgrade first"
+    )))
+}
+
+fn write_failed(error: object_store::Error) -> Error {
+    Error::storage("write the catalog", error)
+}
+
+fn is_transient(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable)
+}
+
 /// Describes a failed read. Replacing the catalog is advised only if a retry cannot help.
 fn unreadable(cause: Error) -> Error {
-    let is_transient = matches!(cause.kind(), ErrorKind::Retry | ErrorKind::Unavailable);
+    let is_transient = is_transient(&cause);
     let advice = if is_transient {
         "try again later"
     } else {

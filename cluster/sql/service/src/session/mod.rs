@@ -5,3 +5,4 @@ pub(crate) mod clients;
 mod dropped;
 pub(crate) mod floors;
 pub(crate) mod state;
+pub(crate) mod uncommitted;

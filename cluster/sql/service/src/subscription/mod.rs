@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use rainstorm_builtin::http::with_inline_rows;
 use rainstorm_catalog::{Catalog, TableDefinition};
-use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_relation::{Change, Part, Snapshot, net_of_replacement};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};

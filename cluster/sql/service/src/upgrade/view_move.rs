@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_catalog::Catalog;
-use rainstorm_catalog::Catalog;
 use rainstorm_core::connector::{self, ConnectorContext, SplitEnumerator, SplitState};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, OperatorId, Result};

@@ -14,7 +14,6 @@ use arrow::array::{BooleanArray, RecordBatch};
 use futures::TryStreamExt as _;
 use rainstorm_base::format::Format;
 use rainstorm_catalog::{GenerationId, TableDefinition};
-use rainstorm_catalog::{GenerationId, TableDefinition};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::upstream::{Copy, KeyRange, Subscription, Upstream};

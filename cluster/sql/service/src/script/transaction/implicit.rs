@@ -11,6 +11,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_filesystem::overlap;
+use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionStep};
 use rainstorm_planner::write::{WriteKind, WritePlan};
@@ -19,13 +20,14 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_runtime::batch_query::tables_of;
 use rainstorm_timeline::{Definition, Timestamp, stored_bytes};
 
+use super::commit::{Ending, commit};
 use super::lost;
 use super::state::Transaction;
-use super::steps::{Ending, commit};
 use crate::events::{Events, Stop, send};
 use crate::planning::Planned;
 use crate::script::Scripts;
 use crate::session::floors::Floor;
+use crate::session::uncommitted::Deferred;
 use crate::sql_state;
 
 /// A table is expected to need this many times its stored size in memory.
@@ -91,6 +93,7 @@ impl Scripts {
             // An open cursor may keep it in memory, but must not keep its locks.
             let _turn = transaction.turn.lock().await;
             transaction.end();
+            self.undo_definitions(&transaction, &request.session).await;
         }
         outcome.map(|()| Timestamp::default())
     }
@@ -110,8 +113,16 @@ impl Scripts {
         transaction: &Arc<Transaction>,
         floor: &Floor,
     ) -> Result<(), Stop> {
-        if commit(self, Ending(Arc::clone(transaction))).boxed().await? {
+        let committed =
+            commit(self, Ending(Arc::clone(transaction)), &Audience::default()).boxed().await?;
+        if committed.has_changes {
             floor.raise(transaction.timeline.now());
+        }
+        // It has no other deferred steps than these and waits, which it skips.
+        for step in committed.deferred {
+            if let Deferred::Purge(purge) = step {
+                self.discard(&purge.directory).boxed().await;
+            }
         }
         transaction.rewind(false);
         Ok(())
@@ -140,7 +151,7 @@ impl Scripts {
                 return true;
             }
         }
-        statement.reshapes_changed_table() || !planned.steps.iter().all(|step| statement.fits(step))
+        !planned.steps.iter().all(|step| statement.fits(step))
     }
 
     /// Returns whether a DELETE of all rows can take the place of a TRUNCATE.
@@ -210,17 +221,5 @@ impl Statement<'_> {
         let table = self.planned.catalog().exact_table(&managed.relation.name);
         !table.is_some_and(|table| table.is_materialized_view())
             && ((managed.reads == Reads::Rows && !is_in_job) || is_unchanged())
-    }
-
-    /// Returns whether it alters a table so that the uncommitted rows would no longer suit it.
-    fn reshapes_changed_table(&self) -> bool {
-        let (changes, catalog) = (self.planned.catalog_changes(), self.planned.catalog());
-        let mut altered =
-            changes.iter().filter_map(|(_, name, _)| catalog.exact_table(name)?.managed());
-        altered.any(|new| {
-            self.changed.iter().filter(|old| old.url() == new.url()).any(|old| {
-                old.key != new.key || !new.schema.fields().starts_with(old.schema.fields())
-            })
-        })
     }
 }

@@ -2,6 +2,8 @@
 //! them all. `docs/internals/transactions.md` has the design.
 //!
 //! - `steps`: BEGIN, COMMIT, ROLLBACK and savepoints
+//! - `commit`: writes the rows and the definitions
+//! - `definitions`, `alterations`: DDL, and the writers that wait for it
 //! - `implicit`: the transactions of the messages and batches of PostgreSQL clients
 //! - `table_locks`: LOCK TABLE, and the locks of TRUNCATE, DROP and jobs
 //! - `statement`: makes a statement with several writes atomic
@@ -9,6 +11,9 @@
 //! - `state`: one transaction
 //! - `locks`: the locks that it holds until it ends
 
+pub(in crate::script) mod alterations;
+mod commit;
+pub(in crate::script) mod definitions;
 pub(crate) mod implicit;
 pub(in crate::script) mod locks;
 mod reading;
@@ -23,7 +28,7 @@ use std::sync::{Arc, Mutex};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_planner::steps::Step;
-use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, TransactionStep};
+use rainstorm_planner::transaction::TransactionStep;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
@@ -31,6 +36,7 @@ use self::locks::{LockWait, Locks, Owner, OwnerId};
 use self::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Stop, with_state};
+use crate::planning::Planned;
 use crate::session::clients::Client;
 use crate::sql_state;
 
@@ -39,6 +45,7 @@ use crate::sql_state;
 pub(crate) struct Transactions {
     open: Arc<Mutex<HashMap<String, Arc<Transaction>>>>,
     locks: Arc<Locks>,
+    pub(in crate::script) alterations: Arc<alterations::Alterations>,
 }
 
 /// The transaction in which a script is.
@@ -77,13 +84,19 @@ impl Current {
     }
 
     /// Refuses the steps of a script if the transaction cannot continue, unless they start by ending it.
-    pub(in crate::script) fn admit(&self, steps: &[Step]) -> Result<(), Stop> {
+    pub(in crate::script) fn admit(&self, planned: &Planned) -> Result<(), Stop> {
         use TransactionStep::{Commit, Rollback, RollbackTo};
-        match (self, steps.first()) {
+        match (self, planned.steps.first()) {
             (Self::None, _) | (_, Some(Step::Transaction(Commit | Rollback))) => Ok(()),
             (Self::Lost, _) => Err(lost()),
             (Self::Open(_), Some(Step::Transaction(RollbackTo(_)))) => Ok(()),
-            (Self::Open(running), _) => running.0.check_not_aborted(),
+            (Self::Open(running), _) => {
+                running.0.check_not_aborted()?;
+                planned
+                    .conflict
+                    .as_ref()
+                    .map_or(Ok(()), |conflict| Err(definitions::conflict_error(conflict)))
+            }
         }
     }
 
@@ -165,16 +178,8 @@ impl Transactions {
 }
 
 impl Scripts {
-    /// Returns the id of the transaction that a request's settings or its session name.
-    fn transaction_of(&self, request: &ExecuteRequest) -> Option<String> {
-        let given = request.settings.get(transaction::SETTING).map(String::as_str);
-        let of_session = || self.planner.sessions.get(&request.session)?.settings.transaction();
-        given.and_then(transaction::Transaction::parse).or_else(of_session).map(|open| open.id)
-    }
-
     pub(in crate::script) fn enter_transaction(&self, request: &ExecuteRequest) -> Current {
-        let implicit = || request.variables.get(IMPLICIT_VARIABLE).cloned();
-        let Some(id) = self.transaction_of(request).or_else(implicit) else { return Current::None };
+        let Some(id) = self.planner.transaction_of(request) else { return Current::None };
         lock(&self.transactions.open).get(&id).map_or(Current::Lost, Current::enter)
     }
 }
@@ -199,7 +204,10 @@ impl ScriptRun {
         if matches!(ended, Err(Stop::Failed(_) | Stop::Cancelled(_))) {
             current.fail();
         }
-        if planned_end && self.scripts.transaction_of(request).as_ref() != Some(&transaction.id) {
+        if planned_end
+            && self.scripts.planner.explicit_transaction_of(request).as_ref()
+                != Some(&transaction.id)
+        {
             self.scripts.transactions.close(&transaction.id);
         }
     }

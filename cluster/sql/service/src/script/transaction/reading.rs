@@ -92,7 +92,8 @@ impl ScriptRun {
             pinned.extend(snapshots.map(|(url, rows)| (url, Pinned { rows, mark })));
             // The transaction may have created such a table itself.
             let is_new = |it: &&Arc<Definition>| {
-                state.definitions > 0 && !transaction.timeline.is_view(it.url())
+                transaction.definition_of(it.url()).is_some()
+                    || !state.temporaries.is_empty() && !transaction.timeline.is_view(it.url())
             };
             warnings.extend(unpinned.iter().filter(|it| !is_new(it)).map(|relation| {
                 format!(

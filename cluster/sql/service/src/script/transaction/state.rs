@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::Catalog;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use rainstorm_planner::transaction::Isolation;
@@ -17,12 +18,13 @@ use tokio::sync::watch;
 
 use super::locks::{LOCK_BYTES, Owner};
 use crate::events::{Stop, with_state};
+use crate::session::uncommitted::{Definitions, Uncommitted};
 use crate::sql_state;
 
 /// An open transaction.
 #[derive(Debug)]
 pub(in crate::script) struct Transaction {
-    pub(super) id: String,
+    pub(in crate::script) id: String,
     pub(in crate::script) is_implicit: bool,
     pub(super) timeline: Arc<Timeline>,
     /// Keeps the writes with which it may conflict.
@@ -33,6 +35,8 @@ pub(in crate::script) struct Transaction {
     pub(in crate::script) turn: tokio::sync::Mutex<()>,
     pub(super) activity: watch::Sender<Activity>,
     pub(super) state: Mutex<State>,
+    /// Locked after `state`.
+    pub(super) definitions: Arc<Definitions>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -56,9 +60,21 @@ pub(super) struct State {
     savepoints: Vec<Savepoint>,
     /// Whether a statement has failed, or it has ended.
     is_aborted: bool,
-    /// The number of its statements that have changed definitions.
-    pub(super) definitions: usize,
+    /// The number of its statements whose effects a rollback does not undo.
+    pub(super) permanent: usize,
+    /// The temporary objects of its session before each of its changes to them.
+    pub(super) temporaries: Vec<Catalog>,
+    pub(super) undone: Undone,
     memory: Option<Reservation>,
+}
+
+/// What rollbacks have left to undo outside the transaction.
+#[derive(Debug, Default)]
+pub(super) struct Undone {
+    /// The temporary objects that its session must get back.
+    pub(super) temporary: Option<Catalog>,
+    /// The directories of the tables that it had created.
+    pub(super) directories: Vec<String>,
 }
 
 /// A relation under REPEATABLE READ.
@@ -91,7 +107,9 @@ struct Savepoint {
     written: usize,
     replaced_pins: usize,
     locks: usize,
-    definitions: usize,
+    permanent: usize,
+    temporaries: usize,
+    definitions: Option<Uncommitted>,
 }
 
 impl State {
@@ -131,6 +149,7 @@ impl Transaction {
             turn: tokio::sync::Mutex::default(),
             activity: watch::Sender::default(),
             state: Mutex::default(),
+            definitions: Arc::default(),
         }
     }
 
@@ -138,6 +157,7 @@ impl Transaction {
     pub(super) fn made_explicit(&self, id: String) -> Self {
         Self {
             watch: Arc::clone(&self.watch),
+            definitions: Arc::new(Mutex::new(lock(&self.definitions).take())),
             state: Mutex::new(std::mem::take(&mut *lock(&self.state))),
             ..Self::new(id, Arc::clone(&self.timeline), Arc::clone(&self.locks))
         }
@@ -188,15 +208,6 @@ impl Transaction {
         lock(&self.state).changes.values().map(|own| Arc::clone(&own.table)).collect()
     }
 
-    /// Drops its changes of a table whose directory is deleted.
-    pub(in crate::script) fn forget(&self, url: &str) {
-        let state = &mut *lock(&self.state);
-        state.changes.remove(url);
-        for savepoint in &mut state.savepoints {
-            savepoint.changes.remove(url);
-        }
-    }
-
     /// Returns whether it can hold and lock this many more rows, which have this size.
     pub(in crate::script) fn has_room(&self, rows: usize, bytes: usize, bytes_max: usize) -> bool {
         let more = bytes + rows * LOCK_BYTES;
@@ -204,7 +215,10 @@ impl Transaction {
         held + more <= bytes_max && reserve(more).is_ok()
     }
 
-    pub(in crate::script) fn with_own_changes(&self, rows: Snapshot) -> Snapshot {
+    pub(in crate::script) fn with_own_changes(&self, mut rows: Snapshot) -> Snapshot {
+        if let Some(own) = self.definition_of(rows.relation.url()) {
+            rows.relation = own;
+        }
         match lock(&self.state).changes.get(rows.relation.url()) {
             Some(own) => with_uncommitted(rows, own.parts.clone()),
             None => rows,
@@ -254,7 +268,9 @@ impl Transaction {
             written: state.written.len(),
             replaced_pins: state.replaced_pins.len(),
             locks,
-            definitions: state.definitions,
+            permanent: state.permanent,
+            temporaries: state.temporaries.len(),
+            definitions: lock(&self.definitions).clone(),
         });
     }
 
@@ -270,7 +286,7 @@ impl Transaction {
     }
 
     /// Undoes everything since its last savepoint or its start, and sets whether it is aborted. Returns
-    /// whether a statement since then has changed definitions.
+    /// whether a statement since then has had a permanent effect.
     pub(in crate::script) fn rewind(&self, is_aborted: bool) -> bool {
         let state = &mut *lock(&self.state);
         let last = state.savepoints.last().cloned().unwrap_or_default();
@@ -282,8 +298,36 @@ impl Transaction {
         if let Some(pins) = &mut state.pinned {
             pins.extend(replaced.into_iter().rev());
         }
+        self.undo_definitions(state, last.definitions, last.temporaries);
         self.locks.release(last.locks);
-        state.definitions > last.definitions
+        state.permanent > last.permanent
+    }
+
+    /// Returns to earlier definitions, and notes what is left to undo.
+    fn undo_definitions(&self, state: &mut State, kept: Option<Uncommitted>, temporaries: usize) {
+        let mut definitions = lock(&self.definitions);
+        if let Some(undone) = definitions.take() {
+            let is_kept = |url: &&String| {
+                undone.base.catalog.user_of(url).is_some()
+                    || kept.as_ref().is_some_and(|kept| kept.tables.contains_key(*url))
+            };
+            state
+                .undone
+                .directories
+                .extend(undone.created.iter().filter(|url| !is_kept(url)).cloned());
+        }
+        *definitions = kept;
+        let first = state.temporaries.drain(temporaries.min(state.temporaries.len())..).next();
+        state.undone.temporary = first.or(state.undone.temporary.take());
+    }
+
+    pub(in crate::script) fn has_definitions(&self) -> bool {
+        lock(&self.definitions).is_some()
+    }
+
+    /// Returns the uncommitted definition of a table, if it has created or altered that.
+    pub(in crate::script) fn definition_of(&self, url: &str) -> Option<Arc<Definition>> {
+        lock(&self.definitions).as_ref()?.tables.get(url).cloned()
     }
 
     /// Takes what its commit writes.
@@ -293,12 +337,20 @@ impl Transaction {
         (std::mem::take(&mut state.changes), std::mem::take(&mut state.written))
     }
 
-    /// Drops all that it holds, and returns whether it has changed definitions.
+    /// Drops all that it holds, and returns whether one of its statements has had a permanent effect.
     pub(super) fn end(&self) -> bool {
-        let ended = State { is_aborted: true, ..State::default() };
-        let state = std::mem::replace(&mut *lock(&self.state), ended);
+        let permanent = {
+            let state = &mut *lock(&self.state);
+            self.undo_definitions(state, None, 0);
+            let ended = State {
+                is_aborted: true,
+                undone: std::mem::take(&mut state.undone),
+                ..State::default()
+            };
+            std::mem::replace(state, ended).permanent
+        };
         self.locks.release(0);
-        state.definitions > 0
+        permanent > 0
     }
 }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use rainstorm_planner::Audience;
 use rainstorm_timeline::Timeline;
 
+use super::commit::{Ending, commit};
 use super::state::Transaction;
-use super::steps::{Ending, commit};
 use crate::events::Stop;
 use crate::script::ScriptRun;
 
@@ -56,7 +57,7 @@ impl ScriptRun {
 
     /// Commits a transaction from [`begin_own`](Self::begin_own).
     pub(in crate::script) async fn commit_own(&self, own: Arc<Transaction>) -> Result<(), Stop> {
-        if commit(&self.scripts, Ending(own)).boxed().await? {
+        if commit(&self.scripts, Ending(own), &Audience::default()).boxed().await?.has_changes {
             self.note_write();
         }
         Ok(())

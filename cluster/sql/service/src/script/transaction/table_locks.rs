@@ -10,6 +10,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Definition;
 
 use super::Current;
+use super::definitions::{altered_tables, defines_in_transaction};
 use super::locks::{Lock, Owner, TableId};
 use super::state::Transaction;
 use crate::events::Stop;
@@ -75,18 +76,31 @@ impl ScriptRun {
 
 impl Scripts {
     /// Returns the wait for a transaction that has locked a table which a script drops, or one of its rows.
-    /// Afterwards the script must be planned again.
+    /// In a transaction, it locks each table that the script alters or drops. After a wait, the script must
+    /// be planned again.
     pub(in crate::script) fn removal_wait(
         &self,
         request: &ExecuteRequest,
         planned: &Planned,
         current: &Current,
     ) -> Option<impl Future<Output = Result<(), Stop>> + use<>> {
-        let tables = Some(dropped_tables(planned)).filter(|tables| !tables.is_empty())?;
-        let owner = self.transactions.owner(current.get().as_ref(), self.clients.of(request));
-        let locked =
-            |(name, url): (String, String)| Some((name, owner.obstacle(TableId::of(&url))?));
-        let (name, wanted) = tables.into_iter().find_map(locked)?;
+        let owner = || self.transactions.owner(current.get().as_ref(), self.clients.of(request));
+        let (name, wanted, owner) = if current.get().is_some() && defines_in_transaction(planned) {
+            let (tables, owner) =
+                (altered_tables(&planned.shared_catalog()?.catalog, planned.catalog()), owner());
+            let exclusive = |table: &Definition| {
+                Lock::Table(TableId::of(table.url()), LockMode::AccessExclusive)
+            };
+            let table = tables.iter().find(|table| !owner.try_acquire(exclusive(table)))?;
+            (table.name.clone(), exclusive(table), owner)
+        } else {
+            let (tables, owner) =
+                (Some(dropped_tables(planned)).filter(|tables| !tables.is_empty())?, owner());
+            let locked =
+                |(name, url): (String, String)| Some((name, owner.obstacle(TableId::of(&url))?));
+            let (name, wanted) = tables.into_iter().find_map(locked)?;
+            (name, wanted, owner)
+        };
         let (clock, timeout) =
             (Arc::clone(&self.node.clock), planned.transaction_limits().lock_timeout);
         Some(async move { owner.acquire(wanted, &name, &clock, timeout).await })

@@ -8,7 +8,6 @@ use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::datatypes::{Schema, SchemaRef};
 use futures::TryStreamExt as _;
 use rainstorm_catalog::TableDefinition;
-use rainstorm_catalog::TableDefinition;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{self, SplitState};

@@ -106,31 +106,7 @@ impl ScriptRun {
             before.catalog.view_with_id(id).and_then(|draft| before.catalog.original_of(draft));
         let warnings = original.map(|view| scripts.pipelines.warnings_about_followers(view));
         let audience = &self.audience().await;
-        let apply = |catalog: Catalog| {
-            let (timeline, id) = (&timeline, id.to_owned());
-            async move {
-                let gone = || Error::Invalid("the draft has been dropped".to_owned());
-                let draft = Arc::clone(
-                    catalog.view_with_id(&id).filter(|it| it.draft().is_some()).ok_or_else(gone)?,
-                );
-                if let Some(why) = scripts.pipelines.why_not_current(&draft, audience) {
-                    return Err(Error::Invalid(format!("cannot apply '{}': it {why}", draft.name)));
-                }
-                // A draft that has been rebuilt is a successor already, and cannot become another's.
-                if draft.predecessor().is_some() {
-                    return Err(Error::Invalid(format!(
-                        "cannot apply '{}': it has been rebuilt; create it again",
-                        draft.name
-                    )));
-                }
-                if let Some(original) = catalog.original_of(&draft) {
-                    hand_over(timeline, original).await?;
-                }
-                let applied =
-                    planner.call(move |planner| planner.apply_draft(&catalog, &draft)).await?;
-                applied.map_err(|error| Error::Invalid(error.message))
-            }
-        };
+        let apply = |catalog| scripts.pipelines.applied(catalog, id, audience);
         planner.change_catalog(apply).await?;
         if let Some(view) = planner.catalog.snapshot().await?.catalog.view_with_id(id) {
             hand_over(&timeline, view).await?;
@@ -144,6 +120,35 @@ impl ScriptRun {
 }
 
 impl Pipelines {
+    /// Returns a catalog in which the draft with this id has replaced its original.
+    pub(in crate::script) async fn applied(
+        &self,
+        catalog: Catalog,
+        id: &str,
+        audience: &Audience,
+    ) -> Result<Catalog> {
+        let gone = || Error::Invalid("the draft has been dropped".to_owned());
+        let draft = Arc::clone(
+            catalog.view_with_id(id).filter(|it| it.draft().is_some()).ok_or_else(gone)?,
+        );
+        if let Some(why) = self.why_not_current(&draft, audience) {
+            return Err(Error::Invalid(format!("cannot apply '{}': it {why}", draft.name)));
+        }
+        // A draft that has been rebuilt is a successor already, and cannot become another's.
+        if draft.predecessor().is_some() {
+            return Err(Error::Invalid(format!(
+                "cannot apply '{}': it has been rebuilt; create it again",
+                draft.name
+            )));
+        }
+        if let Some(original) = catalog.original_of(&draft) {
+            hand_over(&*self.runner.timeline().open().await?, original).await?;
+        }
+        let applied =
+            self.planner.call(move |planner| planner.apply_draft(&catalog, &draft)).await?;
+        applied.map_err(|error| Error::Invalid(error.message))
+    }
+
     /// Returns whether a view is a draft that has lost the statement which it needs.
     pub(super) fn is_abandoned(&self, view: &TableDefinition, record: &Materialization) -> bool {
         let is_unbuilt = record.served.is_none() && !record.is_suspended;

@@ -87,7 +87,9 @@ impl ScriptRun {
             Some(transaction) => {
                 let _turn = transaction.turn.lock().await;
                 transaction.check_not_aborted()?;
-                apply.await.inspect_err(|_| _ = transaction.rewind(true))?
+                let aborts =
+                    |_: &Stop| _ = (!self.is_replanned()).then(|| transaction.rewind(true));
+                apply.await.inspect_err(aborts)?
             }
             None => apply.await?,
         };
@@ -127,11 +129,19 @@ impl ScriptRun {
         let mut planned =
             Writer::new(scripts, plan, timeline, self.transaction(), client, self.limits);
         planned.lock_table().await?;
+        self.check_not_altered(&planned.plan.table)?;
         self.pin_transaction().boxed().await?;
         loop {
             let (mut plan, mut locks) = (WritePlan::clone(&planned.plan), None);
             if plan.kind.reads_table() {
-                locks = Some(Box::pin(writer::lock_alone(&planned.timeline, &mut plan)).await?);
+                locks = Some(
+                    Box::pin(writer::lock_alone(
+                        &planned.timeline,
+                        planned.transaction.as_ref(),
+                        &mut plan,
+                    ))
+                    .await?,
+                );
                 if plan.kind != WriteKind::Lock {
                     Box::pin(scripts.check_not_followed(&plan.table)).await?;
                 }

@@ -50,6 +50,7 @@ impl ScriptRun {
         let prepare = async {
             for write in planned.plan.writes() {
                 planned.of_part(write).lock_table().await?;
+                self.check_not_altered(&write.table)?;
             }
             self.pin_transaction().boxed().await?;
             let attempt = Attempt::begin(&transaction);
@@ -77,7 +78,9 @@ impl ScriptRun {
 
     async fn run_parts(&self, planned: &Writer, events: &Events) -> Result<(Writer, Ended), Stop> {
         let mut plan = WritePlan::clone(&planned.plan);
-        let _tables = Box::pin(lock_alone(&planned.timeline, &mut plan)).await?;
+        let _tables =
+            Box::pin(lock_alone(&planned.timeline, planned.transaction.as_ref(), &mut plan))
+                .await?;
         // Its queries must see every change of the locked tables.
         self.reader().floor.raise(planned.timeline.now());
         let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;

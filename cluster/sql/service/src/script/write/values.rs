@@ -146,7 +146,8 @@ impl Scripts {
         floor: &Floor,
         insert: &ValuesInsert<'_>,
     ) -> Result<Option<Inserted>, Stop> {
-        let Some(plan) = self.insert_plan(session, user, &insert.shape).await? else {
+        let alterations = self.transactions.alterations.count();
+        let Some(plan) = self.insert_plan(session, user, implicit, &insert.shape).await? else {
             return Ok(None);
         };
         let Some(timeline) = self.runner.timeline().if_open() else { return Ok(None) };
@@ -171,12 +172,18 @@ impl Scripts {
         let writer = Writer::new(self, write, timeline, transaction.clone(), client, plan.limits);
         let prepare = async {
             writer.lock_table().await?;
+            if self.transactions.alterations.affect(&plan.write.table, alterations) {
+                return Ok(None);
+            }
             let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();
             let rows = if is_tiny { collect.await } else { offload(collect).await }?;
             let prepare = writer.clone().prepare_insert(rows, self.key_locks.clone()).boxed();
-            if is_tiny { prepare.await } else { offload(prepare).await }
+            if is_tiny { prepare.await } else { offload(prepare).await }.map(Some)
         };
-        let prepared = self.statements.with_timeout(plan.timeout, prepare.boxed()).await?;
+        let Some(prepared) = self.statements.with_timeout(plan.timeout, prepare.boxed()).await?
+        else {
+            return Ok(None);
+        };
         let count = prepared.outcome.count;
         let at = writer.commit(prepared).await?.unwrap_or_default();
         floor.raise(at);
@@ -187,17 +194,18 @@ impl Scripts {
         &self,
         session: &str,
         user: Option<&str>,
+        implicit: Option<&str>,
         shape: &Shape,
     ) -> Result<Option<Arc<InsertPlan>>, Stop> {
         let state = self.planner.sessions.begin(session)?;
-        let shared = self.planner.catalog.snapshot().await?;
+        let shared = self.planner.seen_by(implicit).await?.snapshot;
         let Some(shape) = shape.resolved(&session_of(&shared, &state), user.map(name_of)) else {
             return Ok(None);
         };
         let key = key_of(user, session, &state, shape);
         let Some(plan) = lock(&self.inserts.0).get(&key).cloned() else { return Ok(None) };
         let is_current = (key.1.is_none() || plan.session.as_ptr() == Arc::as_ptr(&state))
-            && plan.basis.holds(user, &self.planner).await;
+            && plan.basis.holds(user, implicit, &self.planner).await;
         Ok(is_current.then_some(plan))
     }
 }

@@ -14,7 +14,7 @@ use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::write::{ChangeQuery, Transient, WriteKind, WritePlan};
 use rainstorm_relation::{Part, Snapshot};
 use rainstorm_runtime::batch_query::tables_of;
-use rainstorm_timeline::{Access, Locks, Timeline, Timestamp, Write, WrittenRows};
+use rainstorm_timeline::{Access, Definition, Locks, Timeline, Timestamp, Write, WrittenRows};
 
 use super::changes::{ChangedRows, Changes, Collected, new_rows};
 use super::conflicts::Upsert;
@@ -73,9 +73,13 @@ pub(super) struct Outcome {
 }
 
 /// Locks the table of a statement that chooses among its rows, and the other tables that it reads.
-pub(super) async fn lock_alone(timeline: &Arc<Timeline>, plan: &mut WritePlan) -> Result<Guards> {
+pub(super) async fn lock_alone(
+    timeline: &Arc<Timeline>,
+    transaction: Option<&Arc<Transaction>>,
+    plan: &mut WritePlan,
+) -> Result<Guards> {
     let mut tables: Vec<_> =
-        plan.writes().map(|write| (Arc::clone(&write.table), Access::Update)).collect();
+        plan.writes().map(|write| wanted(transaction, &write.table, Access::Update)).collect();
     let scans: Vec<_> = plan.queries_mut().into_iter().flat_map(|it| tables_of(it)).collect();
     for scan in scans {
         let read = ManagedScan::of(&scan.options)?.map(|mark| mark.relation);
@@ -96,6 +100,17 @@ pub(super) async fn lock_alone(timeline: &Arc<Timeline>, plan: &mut WritePlan) -
         )));
     }
     Ok(Guards { _keys: None, _tables: Some(locks) })
+}
+
+/// Returns the lock for a write. The timeline must not get a definition that is not committed, so such a
+/// table is locked as for reading.
+fn wanted(
+    transaction: Option<&Arc<Transaction>>,
+    table: &Arc<Definition>,
+    access: Access,
+) -> (Arc<Definition>, Access) {
+    let is_own = transaction.is_some_and(|open| open.definition_of(table.url()).is_some());
+    (Arc::clone(table), if is_own { Access::Read } else { access })
 }
 
 impl Writer {
@@ -209,7 +224,10 @@ impl Writer {
     async fn lock_for(&self, rows: &Collected, key_locks: &KeyLocks) -> Result<Guards> {
         let hashes = self.key_hashes(&rows.added)?;
         let access = if hashes.is_some() { Access::Insert } else { Access::Update };
-        let tables = self.timeline.lock(&[(Arc::clone(&self.plan.table), access)]).await?;
+        let tables = self
+            .timeline
+            .lock(&[wanted(self.transaction.as_ref(), &self.plan.table, access)])
+            .await?;
         let keys = match hashes.filter(|hashes| !hashes.is_empty()) {
             Some(hashes) => Some(key_locks.lock(hashes).await),
             None => None,

@@ -1,0 +1,116 @@
+//! A planned script.
+
+use super::{ReplanInputs, is_durable};
+use crate::session::catalog::Snapshot;
+use crate::session::state::SessionState;
+use crate::session::uncommitted::Uncommitted;
+use rainstorm_catalog::{Catalog, Change, Conflict, Namespace};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::Zone;
+use rainstorm_jobs::record::Definitions;
+use rainstorm_planner::context::Session;
+use rainstorm_planner::settings::ReadSettings;
+use rainstorm_planner::steps::{JobPlan, Step};
+use rainstorm_planner::transaction::TransactionLimits;
+use rainstorm_planner::user::User;
+use rainstorm_planner::{Accounts, Needs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A planned script.
+pub(crate) struct Planned {
+    pub(super) session: Session,
+    /// What it was planned against, if it belongs to a session.
+    pub(super) base: Option<(Arc<Snapshot>, Arc<SessionState>)>,
+    /// The catalog of its transaction, if it was planned against that, and what has made that outdated.
+    pub(crate) uncommitted: Option<Uncommitted>,
+    pub(crate) conflict: Option<Conflict>,
+    pub(crate) steps: Vec<Step>,
+    /// Its user, unless it has the rights of the cluster key.
+    pub(crate) user: Option<User>,
+    /// The users that it knows, and the privileges that it relies on.
+    pub(crate) accounts: Accounts,
+    pub(crate) needs: Needs,
+    /// The `statement-timeout` of each step.
+    pub(crate) timeouts: Vec<Option<Duration>>,
+    /// The semantics of each of its jobs.
+    pub(crate) semantics: Vec<Semantics>,
+    /// Whether it keeps results of an earlier release that have been corrected since.
+    pub(crate) keeps_old_results: bool,
+    /// The session time zone of each step.
+    pub(crate) zones: Vec<Zone>,
+    /// How it reads, until a step says otherwise.
+    pub(crate) reads: ReadSettings,
+    /// The name that `pipeline.name` gives it.
+    pub(crate) job_name: Option<String>,
+    /// The settings in effect before the script.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// What it took from the catalog and from files.
+    pub(crate) definitions: Definitions,
+    /// The settings after the script that say where its checkpoints are kept.
+    pub(crate) checkpoint_storage: BTreeMap<String, String>,
+    /// The inputs for planning it at another parallelism.
+    pub(crate) replan_inputs: Arc<ReplanInputs>,
+}
+
+impl Planned {
+    /// Returns what it changes in the shared catalog.
+    pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
+        let since =
+            |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
+        self.base.as_ref().map(since).unwrap_or_default()
+    }
+
+    /// Returns the catalog as it is after the script.
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.session.catalog
+    }
+
+    /// Returns the catalog that it was planned against, if it belongs to a session.
+    pub(crate) fn shared_catalog(&self) -> Option<&Arc<Snapshot>> {
+        self.base.as_ref().map(|(shared, _)| shared)
+    }
+
+    /// Returns the state that its session had, if it belongs to one.
+    pub(crate) fn session_state(&self) -> Option<&Arc<SessionState>> {
+        self.base.as_ref().map(|(_, own)| own)
+    }
+
+    /// Returns the temporary objects that its session had, if it changes them.
+    pub(crate) fn replaced_temporary(&self) -> Option<&Catalog> {
+        let before = &self.session_state()?.temporary;
+        (*before != self.session.temporary).then_some(before)
+    }
+
+    /// Removes the steps that fail a test.
+    pub(crate) fn retain_steps(&mut self, keeps: impl FnMut(&Step) -> bool) {
+        fn retain<T>(values: &mut Vec<T>, kept: &[bool]) {
+            let mut kept = kept.iter();
+            values.retain(|_| kept.next() == Some(&true));
+        }
+        let kept: Vec<bool> = self.steps.iter().map(keeps).collect();
+        retain(&mut self.steps, &kept);
+        retain(&mut self.timeouts, &kept);
+        retain(&mut self.zones, &kept);
+    }
+
+    /// Returns the limits of transactions that its session has after it.
+    pub(crate) fn transaction_limits(&self) -> TransactionLimits {
+        self.session.settings.transaction_limits()
+    }
+
+    /// Returns the jobs that take checkpoints, with their semantics.
+    pub(super) fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+        self.jobs().filter(|(plan, _)| is_durable(plan))
+    }
+
+    /// Returns all jobs, with their semantics.
+    pub(super) fn jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+        let jobs = self.steps.iter().filter_map(|step| match step {
+            Step::Job(plan) => Some(plan.as_ref()),
+            _ => None,
+        });
+        jobs.zip(self.semantics.iter().copied())
+    }
+}

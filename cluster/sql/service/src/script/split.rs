@@ -1,0 +1,68 @@
+//! Runs a script statement by statement if it changes definitions and controls a transaction.
+//!
+//! Any other script is planned as a whole. Here the definitions that a statement sees depend on whether the
+//! earlier ones have been rolled back.
+
+use std::sync::Arc;
+
+use rainstorm_planner::prepared::StatementText;
+use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_timeline::Timestamp;
+use sqlparser::keywords::Keyword;
+
+use super::Scripts;
+use crate::events::{Events, Stop};
+
+/// Returns the statements of such a script.
+pub(super) fn parts(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
+    let ExecuteRequest { text, session, detached, job_name, .. } = request;
+    if session.is_empty() || *detached || !job_name.is_empty() || !may_control(text) {
+        return None;
+    }
+    let statements = StatementText::split(text).ok().filter(|all| all.len() > 1)?;
+    (statements.iter().any(controls) && statements.iter().any(StatementText::defines))
+        .then_some(statements)
+}
+
+/// Returns whether a text is worth tokenizing.
+fn may_control(text: &str) -> bool {
+    const WORDS: [&str; 7] = ["begin", "start", "commit", "end", "rollback", "abort", "savepoint"];
+    text.trim_end().trim_end_matches(';').contains(';')
+        && text
+            .split(|character: char| !character.is_ascii_alphabetic())
+            .any(|word| WORDS.iter().any(|known| word.eq_ignore_ascii_case(known)))
+}
+
+fn controls(statement: &StatementText) -> bool {
+    use Keyword::{ABORT, BEGIN, COMMIT, END, ROLLBACK, SAVEPOINT, START, STATEMENT};
+    matches!(statement.keyword(0), BEGIN | START | COMMIT | END | ROLLBACK | ABORT | SAVEPOINT)
+        && statement.keyword(1) != STATEMENT
+}
+
+impl Scripts {
+    /// Runs the statements until one fails. Returns the timestamp of the last write, or 0.
+    pub(super) async fn run_parts(
+        self: &Arc<Self>,
+        request: &ExecuteRequest,
+        parts: Vec<StatementText>,
+        events: &Events,
+    ) -> Result<Timestamp, Stop> {
+        let mut template = ExecuteRequest { text: String::new(), ..request.clone() };
+        let (mut characters, mut written) = (request.text.chars(), Timestamp::default());
+        let (mut offset, mut lines, mut columns) = (0, 0, 0);
+        for statement in parts {
+            for character in characters.by_ref().take(statement.start() - offset) {
+                lines += usize::from(character == '\n');
+                columns = if character == '\n' { 0 } else { columns + 1 };
+            }
+            offset = statement.start();
+            // Errors keep their positions in the script.
+            let text = "\n".repeat(lines) + &" ".repeat(columns) + statement.text();
+            let part = ExecuteRequest { text, ..template.clone() };
+            written = written.max(Arc::clone(self).run_again(part, events).await?);
+            // The session has them now, and may change them.
+            template.settings.clear();
+        }
+        Ok(written)
+    }
+}
