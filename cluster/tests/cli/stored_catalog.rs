@@ -39,7 +39,7 @@ impl Data {
         let text = self.text().await;
         let (header, json) = text.split_once('\n').unwrap();
         let document: Value = serde_json::from_str(json).unwrap();
-        assert_eq!(header, "-- rainstorm catalog 5");
+        assert_eq!(header, "-- rainstorm catalog 9");
         document["objects"].as_array().unwrap().clone()
     }
 }
@@ -162,7 +162,7 @@ async fn a_damaged_or_newer_document_is_refused_and_left_as_it_is() {
     for (text, cause) in [
         (format!("{HEADER}{{\"next_id\": 1,"), "malformed document: EOF"),
         (format!("{HEADER}{}", json!({"next_id": 2, "objects": twice})), "1 is not less than 1"),
-        ("-- rainstorm catalog 9\n{}".to_owned(), "version 9 of the format 'catalog'"),
+        ("-- rainstorm catalog 10\n{}".to_owned(), "version 10 of the format 'catalog'"),
     ] {
         data.put(&text).await;
         let ran = data.attempt("CREATE VIEW v AS SELECT 1 AS n").await;
@@ -205,7 +205,7 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
     interrupt(&master).await;
     master.wait().await.unwrap();
 
-    data.put(&data.text().await.replace(r#"later\":1,\""#, "")).await;
+    data.put(&data.text().await.replace(r#""later": 1,"#, "")).await;
     assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
 }
 
@@ -264,4 +264,25 @@ async fn a_large_catalog_is_stored_in_pages_and_a_missing_page_is_named() {
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
     let ran = data.attempt("SHOW VIEWS").await;
     assert!(ran.stderr.contains("its page /catalog/_pages/"), "{}", ran.stderr);
+}
+
+#[tokio::test]
+async fn a_sink_can_read_a_table_that_is_named_like_its_output_and_a_newer_one_is_refused() {
+    let data = Data::new();
+    let out = data.0.path().join("out");
+    data.sql(&format!(
+        "CREATE TABLE `sink s` (k INT); CREATE TABLE `materialized view v` (k INT);
+         INSERT INTO `sink s` VALUES (1); INSERT INTO `materialized view v` VALUES (2);
+         CREATE MATERIALIZED VIEW v AS SELECT k FROM `materialized view v`;
+         CREATE SINK s FROM `sink s` WITH ('connector' = 'filesystem', 'path' = '{0}', 'format' = 'csv');
+         CREATE TABLE written (k INT) WITH ('connector' = 'filesystem', 'path' = '{0}', 'format' = 'csv')",
+        out.display()
+    ))
+    .await;
+    assert_eq!(data.sql("SELECT v.k + written.k AS n FROM v, written").await, "n\n3\n");
+    let text = data.text().await;
+    assert!(!text.contains("attribute ") && !text.contains("materialized."), "{text}");
+    data.put(&text.replace("takes_changes", r#"later":1,"takes_changes"#)).await;
+    let ran = data.attempt("SHOW CREATE SINK s").await;
+    assert!(ran.code == Some(1) && ran.stderr.contains("newer release"), "{}", ran.stderr);
 }

@@ -3,6 +3,7 @@
 mod bad_input;
 mod constraints;
 mod copy;
+mod definitions;
 mod dialect;
 mod failover;
 mod fuzz;

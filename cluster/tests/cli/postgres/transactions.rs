@@ -220,8 +220,9 @@ async fn a_large_transaction_commits_through_files() {
 #[tokio::test]
 async fn what_a_transaction_cannot_undo_or_see_is_refused_or_warned_of() {
     let (_server, mut first, _) = bank().await;
-    let replies = first.query(&format!("BEGIN; {}; ROLLBACK", stored("files", "id int"))).await;
-    assert!(replies[2].starts_with("warning ROLLBACK does not undo CREATE"), "{replies:?}");
+    let replies = first.query("BEGIN; CREATE SECRET kept AS 'x'; ROLLBACK").await;
+    assert!(replies[2].starts_with("warning ROLLBACK does not undo changes of"), "{replies:?}");
+    first.rows(&stored("files", "id int")).await;
     for sql in [
         "INSERT INTO files VALUES (1)",
         "TRUNCATE files",

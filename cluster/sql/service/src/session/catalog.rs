@@ -20,7 +20,7 @@ use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::error::SqlErrors;
-use rainstorm_planner::{CatalogFiles, Form, Planner, StoredCatalog};
+use rainstorm_planner::{self as released, CatalogFiles, Form, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::{CatalogHead, Opener, Timeline, WithCatalog, stored_catalog};
 use tokio::sync::watch;
@@ -392,7 +392,7 @@ impl SharedCatalog {
 pub async fn read_catalog(
     files: Arc<dyn ObjectStore>,
     planner: Planner,
-) -> Result<rainstorm_catalog::Catalog> {
+) -> Result<released::catalog::Catalog> {
     Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone().into())
 }
 
@@ -441,7 +441,8 @@ fn unreadable(cause: Error) -> Error {
 #[cfg(test)]
 mod tests {
     use object_store::memory::InMemory;
-    use rainstorm_base::time::{ClockRef, SystemClock};
+    use rainstorm_base::time::SystemClock;
+    use rainstorm_core::connector::ConnectorContext;
 
     use super::*;
 
@@ -465,7 +466,7 @@ mod tests {
         assert!(catalog.commit(&base, &first).await.unwrap());
         assert!(!catalog.commit(&base, &second).await.unwrap());
         let stored = shared(&store).snapshot().await.unwrap();
-        assert_eq!(stored.catalog.to_script(), first.to_script());
+        assert_eq!(released::to_script(&stored.catalog), released::to_script(&first));
     }
 
     #[tokio::test]
@@ -473,8 +474,44 @@ mod tests {
         let store = Arc::new(InMemory::new());
         store.put(&Path::from(PATH), "CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
         shared(&store).upgrade().await.unwrap();
-        assert_eq!(first_line(&store).await, "-- rainstorm catalog 5");
+        assert_eq!(first_line(&store).await, "-- rainstorm catalog 9");
         assert!(shared(&store).snapshot().await.unwrap().catalog.relation("a").is_some());
+    }
+
+    #[tokio::test]
+    async fn a_change_that_only_the_timeline_has_counts_until_the_head_is_replaced() {
+        let (store, clock): (_, ClockRef) = (Arc::new(InMemory::new()), Arc::new(SystemClock));
+        let context =
+            ConnectorContext { clock: Arc::clone(&clock), ..ConnectorContext::for_planning() };
+        let leader = |term| SharedCatalog {
+            timeline: Some(Opener::new(&(Arc::clone(&store) as _), &context, term)),
+            ..shared(&store)
+        };
+        let names = async |catalog: &SharedCatalog| {
+            let snapshot = catalog.snapshot().await.unwrap();
+            snapshot.catalog.relations().map(|view| view.name().to_owned()).collect::<Vec<_>>()
+        };
+        let first = leader(1);
+        let old = first.parse("CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
+        assert!(first.commit(&first.snapshot().await.unwrap(), &old).await.unwrap());
+        // The leader is lost between the record and the file.
+        let new = first.parse("CREATE VIEW b AS SELECT 1 AS x;".into()).await.unwrap();
+        let base = first.snapshot().await.unwrap();
+        let head = CatalogHead {
+            text: released::to_document(&new, Form::Typed).into(),
+            replaces: base.e_tag(),
+        };
+        let timeline = first.timeline_of(&base).await.unwrap().unwrap();
+        timeline.commit_catalog(head, false, WithCatalog::default()).await.unwrap();
+        assert_eq!(names(&shared(&store)).await, ["a"]);
+        assert_eq!(names(&leader(2)).await, ["b"]);
+        assert_eq!(names(&shared(&store)).await, ["b"]);
+
+        store
+            .put(&Path::from(PATH), released::to_document(&old, Form::Typed).into())
+            .await
+            .unwrap();
+        assert_eq!(names(&leader(3)).await, ["a"]);
     }
 
     #[test]
