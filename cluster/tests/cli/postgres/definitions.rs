@@ -135,10 +135,11 @@ async fn views_start_and_drafts_switch_at_the_commit() {
 
     each(&mut first, &["BEGIN", "INSERT INTO log VALUES (1, 0)"]).await;
     first.rows("CREATE MATERIALIZED VIEW failing AS SELECT id / amount AS q FROM log").await;
-    let replies = first.query("COMMIT").await;
+    assert_eq!(first.state("COMMIT").await, "55000");
     assert!(
-        replies.iter().any(|reply| reply.contains("the transaction has committed, but")),
-        "{replies:?}"
+        first.error[&'M'].starts_with("the transaction has committed, but"),
+        "{:?}",
+        first.error
     );
     assert_eq!(second.state("SELECT * FROM failing").await, "42P01");
 }

@@ -5,15 +5,15 @@ use crate::events::{Events, Stop, with_state};
 use crate::script::write::{commit_failed, flush_versions, offload};
 use crate::script::{ScriptRun, Scripts};
 use crate::sql_state;
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Relation};
 use rainstorm_core::Error;
 use rainstorm_core::time::Zone;
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{PipelineStep, Step, ViewAction};
-use rainstorm_relation::{Part, PartWriter};
+use rainstorm_relation::PartWriter;
 use rainstorm_timeline::{Access, Write, WriteMark, WrittenRows};
 use rainstorm_timeline::{Definition, WithCatalog};
 use std::sync::Arc;
@@ -126,10 +126,13 @@ async fn stored(scripts: &Scripts, changes: TableChanges) -> Result<Write, Stop>
     if is_update {
         scripts.check_not_followed(&table).boxed().await?;
     }
-    let mut writer = PartWriter::new(&table, &scripts.node.connectors);
+    let context = scripts.node.connectors.clone();
+    let mut writer = PartWriter::new(&table, &context);
     let store = async move {
         for part in parts {
-            if let Part::Rows(rows) = part {
+            // The table may have had other columns when these rows were written.
+            let mut batches = part.read(&table.schema, &context);
+            while let Some(rows) = batches.try_next().await? {
                 writer.push(rows).await?;
             }
         }
