@@ -12,8 +12,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::ScanRequest;
 use rainstorm_core::python::PythonFunction;
-use rainstorm_core::semantics::Dialect;
-use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 

@@ -178,10 +178,7 @@ fn drop_column(
         (table.partitioned_by.contains(&name), "the table is partitioned by it"),
         (table.attributes.indexes.iter().any(|it| it.columns.contains(&name)), "an index has it"),
         (table.constraints.identities.contains_key(&name), "it is an identity column"),
-        (
-            table.constraints.checks.clone().values().any(|sql| is_in(sql)),
-            "a CHECK constraint uses it",
-        ),
+        (table.constraints.checks.values().any(|sql| is_in(sql)), "a CHECK constraint uses it"),
         (table.event_time_path().first() == Some(&name.as_str()), "the watermark uses it"),
         (
             table.expressions().any(|it| is_in(&it.to_string())),

@@ -7,19 +7,17 @@ use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
-use super::like::forget_options;
-use super::like::{overwrites, template};
+use super::like::{forget_options, overwrites, template};
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
-use crate::hidden_options;
-use crate::infer;
 use crate::parse::INTERVAL;
 use crate::query::is_writable;
 use crate::resolve::resolve_expression;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 use crate::table_options::{absolute_url, check_options, is_path};
 use crate::types::type_sql;
+use crate::{hidden_options, infer};
 
 impl Definer<'_> {
     pub(crate) fn define_table(

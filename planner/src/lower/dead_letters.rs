@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
-use rainstorm_catalog::TableDefinition;
-use rainstorm_catalog::sink_of;
+use rainstorm_catalog::{TableDefinition, sink_of};
 use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use rainstorm_core::graph::{
     JobGraph, OperatorSpec, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage,

@@ -11,8 +11,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
-use rainstorm_catalog::CatalogTable;
-use rainstorm_catalog::TableDefinition;
+use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::reads_same_rows;
 
 use crate::inspect::{Measure, enforces, leaf};

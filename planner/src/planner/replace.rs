@@ -10,12 +10,11 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{Planner, ScriptPlanner};
-use crate::define;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::settings::{Settings, TimelineUse};
-use crate::show;
 use crate::statement::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use crate::steps::{PipelineStep, Step};
+use crate::{define, show};
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)

@@ -7,17 +7,17 @@ use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::connector::is_read_once;
-use rainstorm_core::graph::{ChangelogMode, LimitSpec, OverwriteClause, TargetRead};
-use rainstorm_core::graph::{RestartStrategy, SourceSpec};
+use rainstorm_core::graph::{
+    ChangelogMode, LimitSpec, OverwriteClause, RestartStrategy, SourceSpec, TargetRead,
+};
 use rainstorm_core::time::Zone;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
-use super::assign;
 use super::batch::{self, BatchPlan};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
-use super::time_predicates;
+use super::{assign, time_predicates};
 use crate::analyzer::{coerce, prepare, seal_pinned};
 use crate::check::types::check_constants;
 use crate::context::QueryContext;

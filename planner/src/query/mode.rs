@@ -16,8 +16,10 @@ use crate::inspect::describe;
 use crate::lower::Coverage;
 use crate::python::called_functions;
 use crate::settings::RuntimeMode;
-use crate::stream::{AsOf, Recognize, TemporalTable, Watermark};
-use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
+use crate::stream::{
+    AsOf, Pinned, Recognize, Results, TemporalTable, Watermark, derive, goes_by_arrival, node_of,
+    unaliased,
+};
 use crate::walk::any_part;
 
 /// A plan for either engine.

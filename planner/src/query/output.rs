@@ -13,8 +13,7 @@ use crate::error::{fail, unsupported};
 use crate::inspect::free_name;
 use crate::rewrite::{first_rows, needs_top_n};
 use crate::steps::SortColumn;
-use crate::stream::{Results, derive, unaliased};
-use crate::stream::{TimeColumn, time_in, times_of};
+use crate::stream::{Results, TimeColumn, derive, time_in, times_of, unaliased};
 
 /// A query with its outermost ORDER BY, OFFSET and LIMIT taken off.
 #[derive(Debug)]

@@ -10,11 +10,10 @@ use datafusion::common::{Column, DFSchema, UnnestOptions, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::functions::core::expr_fn::get_field;
-use datafusion::logical_expr::cast;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, ScalarUDF, cast, ident};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::WITH_ORDINALITY;
 use sqlparser::ast::{Expr as SqlExpr, Ident, TableAlias, TableAliasColumnDef, TableFactor};

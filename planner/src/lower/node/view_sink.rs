@@ -5,8 +5,7 @@ use std::sync::Arc;
 use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Distinct, LogicalPlan};
-use rainstorm_catalog::stored_sink_of;
-use rainstorm_catalog::{CatalogTable, ROW_ID, TableDefinition};
+use rainstorm_catalog::{CatalogTable, ROW_ID, TableDefinition, stored_sink_of};
 use rainstorm_core::connector::timeline::{Definition, ManagedSink};
 use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget};
 

@@ -174,7 +174,7 @@ pub(super) fn values_plan(
     };
     let resolved = resolve_insert(context, &head).ok()?;
     let names = written_columns(table, &resolved);
-    if table.constraints.identities.clone().keys().any(|name| names.contains(&name.as_str())) {
+    if table.constraints.identities.keys().any(|name| names.contains(&name.as_str())) {
         return None;
     }
     let columns = table.physical_columns().map(|column| {

@@ -1,9 +1,9 @@
 //! A planned script.
 
-use super::{ReplanInputs, is_durable};
-use crate::session::catalog::Snapshot;
-use crate::session::state::SessionState;
-use crate::session::uncommitted::Uncommitted;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
 use rainstorm_catalog::{Catalog, Change, Conflict, Namespace};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::Zone;
@@ -14,9 +14,11 @@ use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::user::User;
 use rainstorm_planner::{Accounts, Needs};
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+
+use super::{ReplanInputs, is_durable};
+use crate::session::catalog::Snapshot;
+use crate::session::state::SessionState;
+use crate::session::uncommitted::Uncommitted;
 
 /// A planned script.
 pub(crate) struct Planned {

@@ -1,10 +1,8 @@
 //! Commits the rows and the definitions of a transaction in one record, and then runs its deferred steps.
 
-use super::state::{TableChanges, Transaction};
-use crate::events::{Events, Stop, with_state};
-use crate::script::write::{commit_failed, flush_versions, offload};
-use crate::script::{ScriptRun, Scripts};
-use crate::sql_state;
+use std::sync::Arc;
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
@@ -14,14 +12,15 @@ use rainstorm_core::time::Zone;
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{PipelineStep, Step, ViewAction};
 use rainstorm_relation::PartWriter;
-use rainstorm_timeline::{Access, Write, WriteMark, WrittenRows};
-use rainstorm_timeline::{Definition, WithCatalog};
-use std::sync::Arc;
-use std::time::Duration;
+use rainstorm_timeline::{Access, Definition, WithCatalog, Write, WriteMark, WrittenRows};
 
 use super::definitions::{altered_tables, conflict_error};
-use super::state::Changes;
+use super::state::{Changes, TableChanges, Transaction};
+use crate::events::{Events, Stop, with_state};
+use crate::script::write::{commit_failed, flush_versions, offload};
+use crate::script::{ScriptRun, Scripts};
 use crate::session::uncommitted::{Deferred, Uncommitted};
+use crate::sql_state;
 
 /// Ends a transaction when it is dropped.
 pub(super) struct Ending(pub(super) Arc<Transaction>);
