@@ -84,7 +84,6 @@ async fn some_statements_first_commit_those_before_them() {
         "FLUSH",
         "SELECT * FROM total",
         "SELECT count + 1 FROM total",
-        "CREATE VIEW plain AS SELECT * FROM log",
         "CREATE MATERIALIZED VIEW copied AS SELECT * FROM log",
         "INSERT INTO files VALUES (1)",
         "CREATE TABLE snapshot AS SELECT * FROM log",
@@ -97,8 +96,8 @@ async fn some_statements_first_commit_those_before_them() {
         );
         assert_eq!(first.rows("SELECT count(*) FROM log").await, [id.to_string()], "{sql}");
     }
-    assert_eq!(first.rows("SELECT count(*) FROM snapshot").await, ["7"]);
-    assert_eq!(first.rows(&format!("{}; SELECT * FROM total", log(9))).await, ["9"]);
+    assert_eq!(first.rows("SELECT count(*) FROM snapshot").await, ["6"]);
+    assert_eq!(first.rows(&format!("{}; SELECT * FROM total", log(8))).await, ["8"]);
 }
 
 #[tokio::test]

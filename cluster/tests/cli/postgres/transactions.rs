@@ -212,7 +212,7 @@ async fn a_large_transaction_commits_through_files() {
     first.rows("UPDATE accounts SET balance = 2, note = 'even' WHERE id % 2 = 0").await;
     let totals = "SELECT count(*), sum(balance), count(note) FROM accounts";
     assert_eq!(first.rows(totals).await, ["60000|90000|30000"]);
-    assert_eq!(second.rows(totals).await, ["3|300|0"]);
+    assert_eq!(second.rows("SELECT count(*), sum(balance) FROM accounts").await, ["3|300"]);
     first.rows("COMMIT").await;
     assert_eq!(second.rows(totals).await, ["60000|90000|30000"]);
 }

@@ -7,6 +7,7 @@ use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::steps::Step;
+use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
 use rainstorm_planner::user::{TokenAction, UserCommand};
 use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::Description;
@@ -28,7 +29,11 @@ impl Scripts {
     pub(crate) async fn describe(&self, request: &ExecuteRequest) -> Result<Description, Stop> {
         let user = self.planner.users.sender_of(request).await?;
         let _permit = self.statements.plannings.admit(user.as_ref())?;
-        let steps = Box::pin(self.planner.plan(request, None)).await?.steps;
+        // It sees the definitions of an implicit transaction, even if it would first commit that.
+        let (transaction, mut request) = (self.planner.transaction_of(request), request.clone());
+        request.variables.remove(IMPLICIT_VARIABLE);
+        let planning = self.planner.plan_after(transaction.as_deref(), &request, None);
+        let steps = Box::pin(planning).await?.steps;
         let is_unbounded =
             |it: &Step| matches!(it, Step::Job(job) if is_durable(job) && !job.bounded);
         let mut description = Description {

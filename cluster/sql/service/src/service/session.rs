@@ -170,7 +170,8 @@ impl Session {
     ) -> Result<BTreeMap<usize, Field>> {
         let leader = self.leader().await?;
         let mut client = statements(&leader);
-        let reply = leader.call(client.infer_parameters(self.request(statement.text()))).await?;
+        let reply =
+            leader.call(client.infer_parameters(self.request_to_run(statement.text()))).await?;
         let schema = schema_of(&reply.into_inner().schema)?;
         let fields = schema.fields().iter();
         let known = fields.filter_map(|it| Some((it.name().parse().ok()?, Field::clone(it))));
@@ -329,7 +330,7 @@ impl Session {
 
     async fn plan(&self, leader: &Leader, text: &BoundText) -> Result<Description> {
         let mut client = statements(leader);
-        let reply = leader.call(client.describe(self.request(&text.text))).await?;
+        let reply = leader.call(client.describe(self.request_to_run(&text.text))).await?;
         let mut description = reply.into_inner();
         match description.failed.take() {
             Some(failed) => Err(StatementError::of_statement(failed, text)),
