@@ -12,6 +12,11 @@ mod outputs;
 mod pins;
 mod protocol;
 
+#[path = "../../../tests/compat/programs/connector_of_0_3_0.rs"]
+mod connector_of_0_3_0;
+#[path = "../../../tests/compat/programs/literals_of_0_2_0.rs"]
+mod literals_of_0_2_0;
+
 /// The public Rust paths of 0.1.0 still compile.
 #[allow(unused_imports, deprecated, reason = "the imports are the test")]
 mod rust_paths_of_0_1_0 {
