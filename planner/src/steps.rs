@@ -244,9 +244,20 @@ pub struct Subscription {
     pub options: SubscriptionOptions,
 }
 
+impl Subscription {
+    /// Returns the columns of the result that come from the relation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn columns(&self) -> &[arrow::datatypes::FieldRef] {
+        let fields = self.schema.fields();
+        &fields[2..fields.len() - usize::from(self.options.has_position)]
+    }
+}
+
 /// The clauses of a SUBSCRIBE.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct SubscriptionOptions {
     /// WHERE.
     pub filter: Option<RowFilter>,
@@ -258,6 +269,10 @@ pub struct SubscriptionOptions {
     pub has_progress: bool,
     /// The timestamp after which the changes begin, unless that is the present.
     pub as_of: Option<Timestamp>,
+    /// The origin that came with `as_of`, if that is a position.
+    pub origin: Option<String>,
+    /// Whether the last column has the position of each row that marks a timestamp as complete.
+    pub has_position: bool,
 }
 
 /// The WHERE of a SUBSCRIBE.

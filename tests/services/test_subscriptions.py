@@ -14,8 +14,8 @@ from test_view_history import FRESH
 HISTORY = "SET HISTORY = INTERVAL '1' HOUR"
 
 
-def events(api, sql, last_id=None):
-    """Yields the id and the rows of each event that has an id."""
+def events(api, sql, last_id=None, mark="id"):
+    """Yields the id or the position, and the rows, of each event that has one."""
     headers, rows = {"Last-Event-ID": last_id}, []
     with api.request("POST", "streams", json={"sql": sql}, headers=headers, stream=True) as stream:
         assert stream.ok, stream.text
@@ -27,7 +27,7 @@ def events(api, sql, last_id=None):
                 raise RuntimeError(value)
             if field == "data" and name == "rows":
                 rows = json.loads(value)
-            elif field == "id":
+            elif field == mark:
                 yield value, rows
                 rows = []
 
@@ -91,6 +91,63 @@ def test_an_alert_that_came_and_went_is_not_lost(rainstorm):
     assert refusal(response)[0] == 400
 
 
+def changes_after(api, sql, position, count):
+    """Returns the changes of the next timestamps, without those."""
+    changes = (rows for _, rows in events(api, sql, position) if rows)
+    return [[(op, *row) for op, _, *row in rows] for rows in islice(changes, count)]
+
+
+def test_a_history_and_a_position_survive_new_versions_of_a_view(rainstorm):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 20);
+        CREATE MATERIALIZED VIEW v AS SELECT id, n, n AS m FROM t WHERE n < 10;
+        ALTER MATERIALIZED VIEW v {HISTORY}""")
+    position, _ = next(events(api, "SUBSCRIBE v", mark="position"))
+    at = position.split("@")[0]
+    api.sql("""UPDATE t SET n = 2 WHERE id = 1; FLUSH;
+        CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT id, n, 'x' AS m, -n AS added FROM t;
+        UPDATE t SET n = 3 WHERE id = 1; FLUSH; REFRESH MATERIALIZED VIEW v;
+        ALTER MATERIALIZED VIEW v RENAME TO w; DELETE FROM t WHERE id = 2; FLUSH""")
+    for is_restarted in (False, True):
+        if is_restarted:
+            rainstorm.kill_node("m1")
+            rainstorm.start_node("m1")
+            api = Api.of(rainstorm)
+            wait_until("the view is readable", lambda api=api: api.run("FLUSH").ok)
+        assert api.sql(f"SELECT id, n, added FROM w WHERE id = 1 AS OF {at}") == [[1, 1, None]]
+        assert "had another type" in api.run(f"SELECT id FROM w WHERE m > '' AS OF {at}").text
+        assert changes_after(api, "SUBSCRIBE w (id, n)", position, 4) == [
+            [("-U", 1, 1), ("+U", 1, 2)],
+            [("+I", 2, 20)],
+            [("-U", 1, 2), ("+U", 1, 3)],
+            [("-D", 2, 20)],
+        ]
+    resumed = f"SUBSCRIBE w (added) WITH (SNAPSHOT, POSITION) AS OF '{position}'"
+    assert next(events(api, resumed)) == (
+        at,
+        [["+I", int(at), None, None], ["progress", int(at), None, position]],
+    )
+
+
+@pytest.mark.shared_cluster
+def test_a_subscription_does_not_resume_in_another_relation_of_the_same_name(rainstorm):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("""CREATE TABLE other (n INT); INSERT INTO other VALUES (2);
+        CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
+        CREATE MATERIALIZED VIEW v AS SELECT n FROM t""")
+    at, _ = next(events(api, "SUBSCRIBE v"))
+    api.sql("DROP MATERIALIZED VIEW v; CREATE MATERIALIZED VIEW v AS SELECT n FROM t WHERE n > 1")
+    with pytest.raises(RuntimeError, match="it was created then"):
+        next(events(api, "SUBSCRIBE v", at))
+    position, _ = next(events(api, "SUBSCRIBE t", mark="position"))
+    api.sql("DROP MATERIALIZED VIEW v; ALTER TABLE t RENAME TO old; ALTER TABLE other RENAME TO t")
+    with pytest.raises(RuntimeError, match="belongs to another table or view"):
+        next(events(api, "SUBSCRIBE t", position))
+    assert next(events(api, "SUBSCRIBE old", position))[1] == []
+
+
 @pytest.mark.shared_cluster
 def test_a_subscription_does_not_resume_in_a_later_table_of_the_same_name(rainstorm):
     rainstorm.start_cluster()
@@ -134,6 +191,12 @@ def check_history_of_source(database, rainstorm):
     by_timestamp = groupby(changes, key=lambda row: row[1])
     history = [[(op, n) for op, _, n in rows] for _, rows in by_timestamp]
     assert history == list(transactions.values())
+    api.sql("ALTER SOURCE shop REFRESH TABLE t")
+    database.sql("UPDATE t SET n = 5")
+    assert changes_after(api, "SUBSCRIBE shop.t (n)", start, 6) == [
+        *transactions.values(),
+        [("-U", 4), ("+U", 5)],
+    ]
     assert api.sql(f"SELECT n FROM shop.t AS OF {start}") == [[1]]
 
 

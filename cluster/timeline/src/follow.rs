@@ -59,6 +59,8 @@ impl Follower {
         let changed = relation.handle.changed.subscribe();
         let is_current = position.changed >= relation.stored.changed;
         let frontier = shared.state.schedule.frontier(relation.id).filter(|_| is_current);
+        // An earlier timestamp would stand for the rows of its predecessor.
+        let switched = Some(relation.stored.switched()).filter(|_| is_current);
         shared.state.count_subscribers(url);
         Some(Self {
             timeline: Arc::clone(timeline),
@@ -66,7 +68,7 @@ impl Follower {
             number,
             changed,
             checkpoint,
-            frontier: frontier.unwrap_or_default().max(position.changed),
+            frontier: frontier.max(switched).unwrap_or_default().max(position.changed),
         })
     }
 

@@ -1,4 +1,6 @@
 //! The past of a relation: its rows at an earlier timestamp, and its changes since then.
+//!
+//! The past before a replacement is that of the predecessor, which may have other columns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +16,10 @@ use rainstorm_relation::{Change, Part, Snapshot, net};
 use crate::caching::with_uncommitted;
 use crate::files::dropped;
 use crate::follow::Follower;
+use crate::state::State;
 use crate::state::record::Entry;
 use crate::state::relation::{Position, Relation};
+use crate::state::versions::Version;
 use crate::timeline::{Timeline, on_thread};
 
 /// What a relation has kept of its past.
@@ -75,92 +79,114 @@ impl Timeline {
         let url = &self.load(relation).await?.url;
         let state = &self.shared().state;
         let relation = state.relations.get(url).ok_or_else(|| dropped(url))?;
-        let (stored, earliest) = (&relation.stored, self.earliest(relation));
-        let parts = stored.between(earliest, Timestamp::MAX).flat_map(|change| &change.parts);
+        let (stored, versions) = (&relation.stored, self.versions(state, relation));
+        let changes = versions
+            .iter()
+            .flat_map(|version| version.relation.stored.between(version.earliest, Timestamp::MAX));
+        let parts = changes.flat_map(|change| &change.parts);
         Ok(HistoryStatus {
             length: Duration::from_millis(stored.history.map_or(0, |history| history.length_ms)),
-            earliest,
-            changed: stored.changed,
+            earliest: earliest_of(&versions),
+            changed: stored.changed.max(stored.switched()),
             frontier: state.schedule.frontier(relation.id).unwrap_or(stored.changed),
             bytes: parts.map(Part::bytes).sum(),
         })
     }
 
-    /// Returns the earliest timestamp whose later changes are all in the history. That does not depend
-    /// on what else happens to keep changes.
-    fn earliest(&self, relation: &Relation) -> Timestamp {
-        let stored = &relation.stored;
-        let known = stored.lost_until.max(stored.switched());
-        let Some(history) = stored.history else {
-            let since = if stored.has_owner() { known } else { relation.known_since };
-            return known.max(since).max(stored.changed);
-        };
-        let start =
-            history.start(Timestamp::from_ms(self.context.clock.now_ms()).max(stored.changed));
-        let older = stored.changes.iter().rev().filter(|change| change.first_at <= start);
-        // Changes that were merged into their sum end with that sum.
-        let expired =
-            older.flat_map(|change| change.each_step().rev().map(move |(at, _)| (at, change)));
-        let mut expired = expired.filter(|(at, change)| *at <= start || change.steps.is_empty());
-        known.max(history.since).max(expired.next().map(|(at, _)| at).unwrap_or_default())
+    /// Returns a relation, followed by the predecessors that its history reaches now.
+    pub(crate) fn versions<'a>(
+        &self,
+        state: &'a State,
+        relation: &'a Relation,
+    ) -> Vec<Version<'a>> {
+        state.versions(relation, Timestamp::from_ms(self.context.clock.now_ms()))
     }
 
-    fn check_history(&self, relation: &Relation, name: &str, at: Timestamp) -> Result<()> {
-        let (stored, earliest) = (&relation.stored, self.earliest(relation));
-        if at >= earliest {
-            return Ok(());
-        }
-        let kind = if stored.view.is_some() { "MATERIALIZED VIEW" } else { "TABLE" };
-        let cause = match stored.history {
-            _ if earliest == stored.switched() && stored.view.is_none() => {
-                "its source copied it again then".to_owned()
-            }
-            _ if earliest == stored.switched() => "it was rebuilt or replaced then".to_owned(),
-            Some(_) if relation.is_history_full => {
-                "its history has reached the limit of its size".to_owned()
-            }
-            _ => format!(
-                "keep more with ALTER {kind} {name} SET HISTORY = INTERVAL '1' HOUR, for example"
-            ),
-        };
-        Err(Error::Invalid(format!(
-            "timestamp {at} is beyond the history of '{name}', which begins at {earliest}; {cause}"
-        )))
-    }
-
-    /// Returns an exact follower of the changes after a timestamp, which the relation must have reached.
-    ///
-    /// # Errors
-    /// `Invalid` if the timestamp is beyond the history.
-    pub fn follow_after(
-        self: &Arc<Self>,
+    /// Returns the relation or the predecessor that has the rows at a timestamp.
+    fn version_at<'a>(
+        &self,
+        state: &'a State,
         relation: &Definition,
         at: Timestamp,
-    ) -> Result<Follower> {
-        let url = relation.url();
-        self.change(|shared| {
-            let known = shared.state.relations.get(url).ok_or_else(|| dropped(url))?;
-            self.check_history(known, &relation.name, at)?;
-            let position = Position { changed: at, is_eager: true, is_exact: true };
-            Follower::at(self, shared, url, position).ok_or_else(|| dropped(url))
+    ) -> Result<&'a Relation> {
+        let (url, name) = (relation.url(), &relation.name);
+        let newest = state.relations.get(url).ok_or_else(|| dropped(url))?;
+        if state.discarded().iter().any(|period| period.after < at && at < period.until) {
+            return Err(Error::Invalid(format!(
+                "timestamp {at} is beyond the history of '{name}': the restore of a backup has discarded it"
+            )));
+        }
+        let versions = self.versions(state, newest);
+        let found = versions.iter().find(|version| at >= version.earliest);
+        found.map(|version| version.relation).ok_or_else(|| {
+            let (earliest, cause) = (earliest_of(&versions), cause_of_start(name, newest, &versions));
+            Error::Invalid(format!(
+                "timestamp {at} is beyond the history of '{name}', which begins at {earliest}; {cause}"
+            ))
         })
     }
 
-    /// Returns the rows of a relation at a timestamp that it has reached: its newest rows, with the later
-    /// changes undone. Also returns whether it has changed at exactly that timestamp.
+    /// Lists the files of the version that has the rows at a timestamp, and returns its definition.
+    async fn load_version(
+        self: &Arc<Self>,
+        relation: &Definition,
+        at: Timestamp,
+    ) -> Result<Arc<Definition>> {
+        let version =
+            Arc::clone(&self.version_at(&self.shared().state, relation, at)?.stored.definition);
+        self.load(&version).await.map(|_| version)
+    }
+
+    /// Returns the timestamp at which the history of a relation passes from this predecessor to the next
+    /// version, if it reaches that far.
+    pub fn switch_after(&self, relation: &Definition, predecessor: &str) -> Option<Timestamp> {
+        let state = &self.shared().state;
+        let versions = self.versions(state, state.relations.get(relation.url())?);
+        let pair = versions.windows(2).find(|pair| pair[1].relation.handle.url == predecessor)?;
+        Some(pair[0].earliest)
+    }
+
+    /// Returns an exact follower of the changes after a timestamp, which the relation must have reached.
+    /// Also returns the version that it follows, which is a predecessor if the timestamp is before a switch.
+    ///
+    /// # Errors
+    /// `Invalid` if the timestamp is beyond the history; `Storage`.
+    pub async fn follow_after(
+        self: &Arc<Self>,
+        relation: &Definition,
+        at: Timestamp,
+    ) -> Result<(Arc<Definition>, Follower)> {
+        let version = self.load_version(relation, at).await?;
+        let follower = self.change(|shared| {
+            self.version_at(&shared.state, relation, at)?;
+            let position = Position { changed: at, is_eager: true, is_exact: true };
+            Follower::at(self, shared, version.url(), position)
+                .ok_or_else(|| dropped(version.url()))
+        })?;
+        Ok((version, follower))
+    }
+
+    /// Returns the rows of a relation at a timestamp that it has reached: the newest rows of its version of
+    /// that time, with the later changes undone. Also returns whether it has changed at exactly that timestamp.
     ///
     /// # Errors
     /// `Invalid` if the timestamp is beyond the history; `Storage`; `Memory`.
-    pub async fn rows_at(&self, relation: &Definition, at: Timestamp) -> Result<(Snapshot, bool)> {
-        let url = relation.url();
-        let (snapshot, changes, has_changed) = self.with(url, |known| {
-            self.check_history(known, &relation.name, at)?;
-            let (stored, snapshot) = (&known.stored, known.snapshot(Timestamp::MAX));
+    pub async fn rows_at(
+        self: &Arc<Self>,
+        relation: &Definition,
+        at: Timestamp,
+    ) -> Result<(Snapshot, bool)> {
+        self.load_version(relation, at).await?;
+        let (snapshot, changes, has_changed) = {
+            let state = &self.shared().state;
+            let version = self.version_at(state, relation, at)?;
+            let (stored, snapshot) = (&version.stored, version.snapshot(Timestamp::MAX));
             let changes: Vec<Arc<Change>> = stored.between(at, Timestamp::MAX).cloned().collect();
             let first = stored.between(at.previous(), Timestamp::MAX).next();
-            let has_changed = first.is_some_and(|it| it.each_step().any(|step| step.0 == at));
-            Ok::<_, Error>((snapshot.ok_or_else(|| dropped(url))?, changes, has_changed))
-        })??;
+            let has_changed = at == stored.switched()
+                || first.is_some_and(|change| change.each_step().any(|step| step.0 == at));
+            (snapshot.ok_or_else(|| dropped(relation.url()))?, changes, has_changed)
+        };
         if snapshot.relation.is_log || changes.is_empty() {
             let end_row = changes.first().map_or(snapshot.end_row, |change| change.first_row);
             return Ok((Snapshot { end_row, ..snapshot }, has_changed));
@@ -185,6 +211,30 @@ impl Timeline {
             Ok(undone)
         });
         Ok((with_uncommitted(snapshot, undone.await?), has_changed))
+    }
+}
+
+fn earliest_of(versions: &[Version<'_>]) -> Timestamp {
+    versions.last().map(|oldest| oldest.earliest).unwrap_or_default()
+}
+
+/// Says why a history does not reach further back.
+fn cause_of_start(name: &str, newest: &Relation, versions: &[Version<'_>]) -> String {
+    let oldest = versions.last().map_or(newest, |oldest| oldest.relation);
+    let (stored, earliest) = (&oldest.stored, earliest_of(versions));
+    let kind = if stored.view.is_some() { "MATERIALIZED VIEW" } else { "TABLE" };
+    let advice =
+        format!("keep more with ALTER {kind} {name} SET HISTORY = INTERVAL '1' HOUR, for example");
+    if oldest.is_history_full && stored.history.is_some() {
+        "its history has reached the limit of its size".to_owned()
+    } else if earliest == stored.switched() && stored.view.is_none() {
+        format!("its source copied it again then; {advice}")
+    } else if earliest == stored.switched() {
+        format!("it was rebuilt or replaced then; {advice}")
+    } else if Some(earliest) == stored.created {
+        "it was created then".to_owned()
+    } else {
+        advice
     }
 }
 

@@ -7,6 +7,8 @@
 //! - `caching`: reads relations through the keyed store, and keeps that current
 //! - `catalog`: commits the changes of the catalog
 //! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
+//! - `past_columns`: which columns of a relation can be read from its earlier versions
+//! - `position`: names the relation and the incarnation of the cluster that a timestamp belongs to
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
@@ -31,6 +33,8 @@ mod log;
 mod maintenance;
 mod mirrors;
 mod opener;
+mod past_columns;
+mod position;
 mod read;
 mod schedule;
 #[cfg(test)]
@@ -53,6 +57,7 @@ pub use self::follow::Follower;
 pub use self::history::HistoryStatus;
 pub use self::mirrors::MirrorWrite;
 pub use self::opener::Opener;
+pub use self::past_columns::{check_past_columns, past_difference};
 pub use self::read::{Behind, Moment};
 pub use self::state::record::{CatalogHead, Checkpoint, Input, ViewSpec};
 pub use self::succession::HeldView;

@@ -176,7 +176,7 @@ impl Timeline {
     }
 
     /// Replaces each run of changes in memory that nobody reads apart by one change.
-    async fn merge(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
+    pub(crate) async fn merge(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
         let handle = self.load(relation).await?;
         let _files = handle.files.lock().await;
         let runs = self.shared().state.mergeable_runs(&handle.url);
@@ -194,7 +194,7 @@ impl Timeline {
                 writer.finish().await
             });
             let parts = parts.await?;
-            self.with(&handle.url, |relation| relation.replace(&run, parts))?;
+            self.shared().state.replace_run(&handle.url, &run, parts);
         }
         Ok(())
     }

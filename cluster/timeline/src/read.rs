@@ -239,6 +239,12 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
         let relation = read_at(state.current(url)?, at, state)?;
         state.schedule.span(relation.id, at).map(|_| relation)
     };
+    // A relation keeps no span for a cut, but each change and the switch make it exact.
+    let cut = |url: &str, at: Timestamp| {
+        let relation = read_at(state.current(url)?, at, state)?;
+        let has_changed = relation.stored.between(at.previous(), at).next().is_some();
+        (has_changed || at == relation.stored.switched()).then_some(relation)
+    };
     // The position of a reader tells which of the relations that replace each other it has read.
     let rows = |relation: &Relation, at| {
         let snapshot = relation.snapshot(at)?;
@@ -247,7 +253,8 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
     Some(match request {
         Request::Snapshot { url, at } => Reply::Snapshot(rows(exact(url, *at)?, *at)?),
         Request::Changes { url, after, until } => {
-            let (new, old) = (exact(url, *until)?, read_at(state.current(url)?, *after, state)?);
+            let new = exact(url, *until).or_else(|| cut(url, *until))?;
+            let old = read_at(state.current(url)?, *after, state)?;
             if !old.stored.can_follow(*after) || after > until {
                 return None;
             }

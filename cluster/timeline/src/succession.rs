@@ -1,9 +1,10 @@
 //! Replaces one relation by another, so that its views and subscribers continue with the difference.
 //!
 //! The replacement copies no rows. The predecessor is kept as it is until each of its readers has
-//! compared it with the successor.
+//! compared it with the successor, and for as long as the history of the successor reaches the switch.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
@@ -14,6 +15,9 @@ use crate::state::State;
 use crate::state::record::{Checkpoint, Entry, Predecessor};
 use crate::state::relation::{Position, Relation};
 use crate::timeline::Timeline;
+
+/// How often a subscriber looks whether a successor that is behind has ended or failed.
+const SWITCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A view at one of its checkpoints. Another view can start from there while this value exists.
 #[derive(Debug)]
@@ -101,7 +105,7 @@ impl Timeline {
         Some(Arc::clone(&relations.get(&predecessor.url)?.stored.definition))
     }
 
-    /// Returns whether a relation has been replaced, and a view or a subscriber still has its rows.
+    /// Returns whether a relation has been replaced, and a view, a subscriber or a history still needs its rows.
     pub fn is_still_read(&self, url: &str) -> bool {
         let state = &self.shared().state;
         let both = state.relations.get(url).zip(state.successor(url).and(state.current(url)));
@@ -109,6 +113,23 @@ impl Timeline {
         let reads_old = |at| new.stored.predecessor_at(at).is_some_and(|it| it.url == url);
         old.followers.values().any(|follower| follower.is_eager)
             || state.readers(new.id).into_iter().any(|(_, at)| reads_old(at))
+            || self.versions(state, new).iter().any(|version| version.relation.id == old.id)
+    }
+
+    /// Waits until a view that was behind when it replaced another has caught up, or is down. Its later
+    /// changes are then after its switch.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    pub async fn await_switch(self: &Arc<Self>, view: &Arc<Definition>) -> Result<()> {
+        while self.shared().state.is_switching(view.url()) {
+            let since = self.with(view.url(), |known| known.stored.since())?;
+            let moment = self.read(std::slice::from_ref(view), since, SWITCH_INTERVAL).await?;
+            if moment.behind.iter().any(|behind| behind.is_blocked) {
+                self.with(view.url(), |known| known.may_switch_later = false)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns an input from which a view accepts only insertions, and which has been replaced since its

@@ -300,7 +300,7 @@ impl Timeline {
     }
 
     /// Returns whether the history of a relation, or a subscriber, takes each of its changes apart.
-    pub fn is_read_apart(&self, url: &str) -> bool {
+    fn is_read_apart(&self, url: &str) -> bool {
         self.with(url, |relation| relation.is_read_apart()).unwrap_or(false)
     }
 
@@ -359,7 +359,11 @@ impl Timeline {
 impl Shared {
     fn perform(&mut self, effect: Effect) {
         let (demand, common) = match effect {
-            Effect::Run(view, at) => {
+            Effect::Run(view, mut at) => {
+                if let Some(cut) = self.state.next_cut(view, at) {
+                    self.state.schedule.run_earlier(view, cut);
+                    at = cut;
+                }
                 // A job that has stopped listening is about to detach.
                 self.jobs.get(&view).into_iter().for_each(|(_, job)| _ = job.send(at));
                 return;

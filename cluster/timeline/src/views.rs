@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use crate::files::{Alone, dropped};
 use crate::schedule::{Outcome, RelationId};
 use crate::state::record::{Checkpoint, Entry, ViewSpec};
+use crate::state::refreshes::REFRESHES_MAX;
 use crate::timeline::{Shared, Timeline};
 
 /// A checkpoint of a view, with its output.
@@ -37,6 +38,7 @@ pub struct ViewCommit {
 pub struct ViewJob {
     attachment: Arc<Attachment>,
     ticks: mpsc::UnboundedReceiver<Timestamp>,
+    takes_each_refresh: bool,
 }
 
 /// Lasts as long as the job or one of its commits.
@@ -77,6 +79,25 @@ impl ViewJob {
         }
     }
 
+    /// Asks for a tick at each refresh of the view's only input, from its next commit on. That needs
+    /// [version 4](Timeline::uses_version_4).
+    #[must_use]
+    pub fn taking_each_refresh(self, takes_each_refresh: bool) -> Self {
+        Self { takes_each_refresh, ..self }
+    }
+
+    /// Returns a warning if too many refreshes have waited since the last call.
+    pub fn take_warning(&self) -> Option<String> {
+        let Attachment { timeline, url, .. } = &*self.attachment;
+        let has_merged = timeline.with(url, |view| view.has_merged_refreshes.take()).ok()?;
+        has_merged.then(|| {
+            format!(
+                "too many refreshes have waited for the sink (more than {REFRESHES_MAX}, or too large \
+                 ones), so it gets only the net changes of the later ones"
+            )
+        })
+    }
+
     /// Asks for a tick although no input has changed, as for a move to other workers.
     pub fn request_tick(&self) {
         self.attachment.change(|shared, id| shared.state.schedule.request_checkpoint(id));
@@ -110,7 +131,8 @@ impl ViewJob {
         &self,
         commit: F,
     ) -> impl Future<Output = Result<()>> + Send + use<F> {
-        let attachment = Arc::clone(&self.attachment);
+        let (attachment, takes_each_refresh) =
+            (Arc::clone(&self.attachment), self.takes_each_refresh);
         async move {
             let ViewCommit { tick, number, manifest, parts, is_restless } = commit.await?;
             let (timeline, url) = (Arc::clone(&attachment.timeline), attachment.url.clone());
@@ -118,8 +140,18 @@ impl ViewJob {
             if current != Some(attachment.number) {
                 return Err(dropped(&url));
             }
-            let entry = Entry::Checkpoint { tick, number, manifest, parts, is_restless };
-            timeline.commit(vec![(url, entry)], attachment).await.map(drop)
+            let mut entries =
+                vec![Entry::Checkpoint { tick, number, manifest, parts, is_restless }];
+            if timeline.uses_version_4() {
+                let state = &timeline.shared().state;
+                let stored = &state.relations.get(&url).ok_or_else(|| dropped(&url))?.stored;
+                let switch = tick.filter(|tick| *tick > stored.since() && state.is_switching(&url));
+                entries.extend(switch.map(|at| Entry::Switch { at }));
+                let is_news = takes_each_refresh && !stored.takes_each_refresh;
+                entries.extend(is_news.then_some(Entry::EachRefresh));
+            }
+            let entries = entries.into_iter().map(|entry| (url.clone(), entry)).collect();
+            timeline.commit(entries, attachment).await.map(drop)
         }
     }
 }
@@ -219,7 +251,7 @@ impl Timeline {
             shared.last_number
         });
         let attachment = Attachment { timeline: Arc::clone(self), url: url.to_owned(), id, number };
-        Ok(ViewJob { attachment: Arc::new(attachment), ticks })
+        Ok(ViewJob { attachment: Arc::new(attachment), ticks, takes_each_refresh: false })
     }
 
     /// Gives a view a tick before its period ends, even if no input has changed.

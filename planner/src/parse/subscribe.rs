@@ -154,11 +154,12 @@ impl StatementParser<'_> {
             }
             match key.value.to_uppercase().as_str() {
                 "SNAPSHOT" => subscribe.has_snapshot = Some(value),
+                "POSITION" => subscribe.has_position = value,
                 "PROGRESS" => subscribe.has_progress = value,
                 _ => {
                     let message = format!("SUBSCRIBE has no option '{}'", key.value);
                     let error = SqlError::at(SqlErrorCode::InvalidStatement, key.span, message);
-                    return Err(error.with_help("its options are SNAPSHOT and PROGRESS"));
+                    return Err(error.with_help("its options are SNAPSHOT, PROGRESS and POSITION"));
                 }
             }
             if !self.parser.consume_token(&Token::Comma) {

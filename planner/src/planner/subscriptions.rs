@@ -44,7 +44,7 @@ impl ScriptPlanner<'_> {
     pub(super) fn subscribe(
         &mut self,
         subscribe: &Subscribe,
-        as_of: Option<Timestamp>,
+        as_of: Option<(Timestamp, Option<String>)>,
         is_plain: bool,
     ) -> Result<(), SqlErrors> {
         let (view, _) = self.managed(&subscribe.relation)?;
@@ -55,12 +55,16 @@ impl ScriptPlanner<'_> {
         }
         let columns = subscribed_columns(&view, &subscribe.columns)?;
         let filter = subscribe.filter.as_ref().map(|it| bind_row_filter(self.context(), &view, it));
+        let has_snapshot = resumed.is_none() && subscribe.has_snapshot.unwrap_or(as_of.is_none());
+        let (as_of, origin) = resumed.or(as_of).unzip();
         let options = SubscriptionOptions {
             filter: filter.transpose()?,
             has_checkpoints,
-            has_snapshot: resumed.is_none() && subscribe.has_snapshot.unwrap_or(as_of.is_none()),
-            has_progress: subscribe.has_progress,
-            as_of: resumed.or(as_of),
+            has_snapshot,
+            has_progress: subscribe.has_progress || subscribe.has_position,
+            as_of,
+            origin: origin.flatten(),
+            has_position: subscribe.has_position,
         };
         let time = if has_checkpoints { "checkpoint" } else { "timestamp" };
         let own = [("op", DataType::Utf8View), (time, DataType::Int64)];
@@ -69,7 +73,10 @@ impl ScriptPlanner<'_> {
             let is_nullable = field.is_nullable() || !has_checkpoints;
             field.with_nullable(is_nullable)
         });
-        let schema = Arc::new(Schema::new(own.into_iter().chain(columns).collect::<Vec<_>>()));
+        let position =
+            subscribe.has_position.then(|| Field::new("position", DataType::Utf8View, true));
+        let fields: Vec<_> = own.into_iter().chain(columns).chain(position).collect();
+        let schema = Arc::new(Schema::new(fields));
         let files = if view.is_materialized_view() {
             view.served_files()
         } else {
@@ -98,7 +105,11 @@ impl ScriptPlanner<'_> {
             (_, Some(ViewCommand::Pipeline(it))) if let PipelineCommand::Subscribe(it) = &**it => {
                 self.subscribe(it, Some(at), false)
             }
-            _ => self.read_past(statement, at, span),
+            _ if at.1.is_some() => {
+                let error = invalid(span, "only SUBSCRIBE takes a position");
+                Err(error.with_help(format!("write AS OF {}", at.0)).into())
+            }
+            _ => self.read_past(statement, at.0, span),
         }
     }
 

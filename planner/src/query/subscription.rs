@@ -21,6 +21,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::physical;
 use crate::resolve::resolve_expression;
 use crate::rewrite::{Simplify, simplified};
+use crate::settings::parse_position;
 use crate::steps::{RowFilter, WantedKeys};
 
 fn bind(
@@ -120,14 +121,15 @@ fn compared_values(condition: &Expr) -> Option<(&Expr, ArrayRef)> {
     is_exact(values.data_type()).then_some((key, values))
 }
 
-/// Evaluates the expression of an AS OF: a timestamp of the timeline, or a time.
+/// Evaluates the expression of an AS OF: a timestamp of the timeline, a time, or the position of a
+/// subscriber. Also returns the origin of a position.
 ///
 /// # Errors
-/// If it is neither.
+/// If it is none of these.
 pub(crate) fn timestamp_of(
     context: QueryContext<'_>,
     at: &ast::Expr,
-) -> Result<Timestamp, SqlErrors> {
+) -> Result<(Timestamp, Option<String>), SqlErrors> {
     let schema = Arc::new(Schema::new(Vec::<Field>::new()));
     let (mut expr, data_type) = bind(context, at, &schema)?;
     if matches!(data_type, DataType::Timestamp(_, None)) {
@@ -141,6 +143,9 @@ pub(crate) fn timestamp_of(
         ScalarValue::try_from_array(&value, 0)
     };
     let value = evaluate().map_err(|error| from_datafusion(&error, at.span()))?;
+    if let Some(position) = value.try_as_str().flatten().and_then(parse_position) {
+        return Ok(position);
+    }
     let micros = match value.data_type() {
         DataType::Timestamp(_, zone) => {
             value.cast_to(&DataType::Timestamp(TimeUnit::Microsecond, zone)).ok()
@@ -152,5 +157,5 @@ pub(crate) fn timestamp_of(
         let message = "AS OF needs a timestamp of a subscription or a write, or a TIMESTAMP";
         return Err(SqlError::at(SqlErrorCode::Type, at.span(), message).into());
     };
-    Ok(Timestamp(micros as u64))
+    Ok((Timestamp(micros as u64), None))
 }

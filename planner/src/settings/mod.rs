@@ -32,7 +32,7 @@ use self::keys::{
 };
 pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, SEARCH_PATH};
 #[doc(hidden)]
-pub use self::timeline::{ReadSettings, TimelineUse};
+pub use self::timeline::{ReadSettings, TimelineUse, parse_position};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::transaction::{SETTING as OPEN_TRANSACTION, Transaction};
 
@@ -400,6 +400,7 @@ impl Kind {
             Self::Number { min, max } => {
                 value.parse().is_ok_and(|number: u64| (min..=max).contains(&number))
             }
+            Self::Position => parse_position(value).is_some(),
             Self::Factor => parse_factor(value).is_some(),
             Self::OneOf(values) => values.iter().any(|known| known.eq_ignore_ascii_case(value)),
             Self::TimeZone => parse_zone(value).is_some(),
@@ -414,6 +415,7 @@ impl Kind {
             Self::Duration => "a duration such as '10 s', '500 ms' or '1 min'".to_owned(),
             Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
             Self::Number { min, max } => format!("an integer from {min} to {max}"),
+            Self::Position => "a timestamp or a position of a subscription".to_owned(),
             Self::Factor => "a number from 1 to 100".to_owned(),
             Self::OneOf(values) => values.join(" or "),
             Self::TimeZone => "a time zone such as 'Europe/Berlin' or '+02:00'".to_owned(),

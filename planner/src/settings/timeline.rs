@@ -70,8 +70,21 @@ impl Settings {
         }
     }
 
-    /// Returns the timestamp after which every SUBSCRIBE resumes, if one is set.
-    pub(crate) fn resume_after(&self) -> Option<Timestamp> {
-        self.value(READ_RESUME_AFTER).parse().ok().filter(|at| *at > 0).map(Timestamp)
+    /// Returns the [position](parse_position) after which every SUBSCRIBE resumes, if one is set.
+    pub(crate) fn resume_after(&self) -> Option<(Timestamp, Option<String>)> {
+        parse_position(self.value(READ_RESUME_AFTER)).filter(|(at, _)| at.0 > 0)
     }
+}
+
+/// Parses the position of a subscriber, `TIMESTAMP@ORIGIN`, or a bare timestamp. The timeline checks the
+/// origin.
+#[doc(hidden)]
+#[must_use]
+pub fn parse_position(text: &str) -> Option<(Timestamp, Option<String>)> {
+    let (at, origin) = text.split_once('@').map_or((text, None), |(at, rest)| (at, Some(rest)));
+    let is_origin = |origin: &str| {
+        !origin.is_empty() && origin.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'.')
+    };
+    let at = at.parse().ok().filter(|at| *at <= 1 << 53 && origin.is_none_or(is_origin))?;
+    Some((Timestamp(at), origin.map(str::to_owned)))
 }

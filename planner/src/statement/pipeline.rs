@@ -55,6 +55,8 @@ pub struct Subscribe {
     pub has_snapshot: Option<bool>,
     /// The option PROGRESS.
     pub has_progress: bool,
+    /// The option POSITION.
+    pub has_position: bool,
 }
 
 impl Subscribe {
@@ -65,6 +67,7 @@ impl Subscribe {
             filter: None,
             has_snapshot: None,
             has_progress: false,
+            has_position: false,
         }
     }
 }

@@ -1,8 +1,9 @@
-//! Gives the events of a subscription ids, after which a client can resume it.
+//! Gives the events of a subscription ids and positions, after which a client can resume it.
 
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
+use rainstorm_planner::settings::parse_position;
 
 use crate::error::{ApiError, Result};
 
@@ -18,11 +19,13 @@ pub(super) fn resume(headers: &HeaderMap, settings: &mut BTreeMap<String, String
         PARTIAL => Err(ApiError::invalid(
             "the stream broke off within the rows of one timestamp; subscribe again without Last-Event-ID",
         )),
-        id if id.parse::<u64>().is_ok_and(|at| at > 0) => {
+        id if parse_position(id).is_some_and(|(at, _)| at.0 > 0) => {
             settings.insert("read.resume-after".to_owned(), id.to_owned());
             Ok(())
         }
-        _ => Err(ApiError::invalid("Last-Event-ID must be the id of an earlier event")),
+        _ => Err(ApiError::invalid(
+            "Last-Event-ID must be the id or the position of an earlier event",
+        )),
     }
 }
 
@@ -42,19 +45,21 @@ impl ResumableRows {
         if self.rows.len() < EVENT_BYTES_MAX {
             return String::new();
         }
-        self.event(if self.has_id { PARTIAL } else { "" })
+        self.event(&format!("id: {}", if self.has_id { PARTIAL } else { "" }))
     }
 
     /// Returns the event that completes a timestamp.
-    pub(super) fn complete(&mut self, at: u64) -> String {
+    pub(super) fn complete(&mut self, at: u64, position: Option<String>) -> String {
         self.has_id = true;
-        self.event(&at.to_string())
+        let position = position.map(|position| format!("position: {position}\n"));
+        self.event(&format!("{}id: {at}", position.unwrap_or_default()))
     }
 
-    fn event(&mut self, id: &str) -> String {
+    /// Returns an event with the collected rows, which ends with these fields.
+    fn event(&mut self, fields: &str) -> String {
         match std::mem::take(&mut self.rows).as_str() {
-            "" => format!(":\nid: {id}\n\n"),
-            rows => format!("event: rows\ndata: [{rows}]\nid: {id}\n\n"),
+            "" => format!(":\n{fields}\n\n"),
+            rows => format!("event: rows\ndata: [{rows}]\n{fields}\n\n"),
         }
     }
 }

@@ -347,7 +347,9 @@ async fn send_answer(
                     event("rows", &format!("[{rows}]"))
                 };
             }
-            Some(Output::Complete(at)) => text += &changes.complete(*at),
+            Some(Output::Complete(at)) => {
+                text += &changes.complete(*at, running.execution.position(*at));
+            }
             _ => {}
         }
         if (!text.is_empty() && events.send(text).await.is_err()) || output.is_none() {

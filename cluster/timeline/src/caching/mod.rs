@@ -73,6 +73,10 @@ impl Timeline {
         if snapshot.relation.is_log || relation.key_names() != snapshot.relation.key_names() {
             return None;
         }
+        // The reader's definition is that of the successor.
+        if relation.url() != snapshot.relation.url() && self.is_replaced(snapshot.relation.url()) {
+            return None;
+        }
         if relation.key.is_empty() && !overlay::uncommitted(snapshot).is_empty() {
             return None;
         }

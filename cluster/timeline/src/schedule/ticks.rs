@@ -68,6 +68,19 @@ impl Schedule {
         (view.at, view.is_restless) = (Some(at), outcome.is_restless);
     }
 
+    /// Makes a view that is about to run a tick run an earlier one first.
+    pub(crate) fn run_earlier(&mut self, id: RelationId, at: Timestamp) {
+        if let Some(view) = self.view_mut(id) {
+            view.queue.push_front(at);
+            view.begun = at;
+        }
+    }
+
+    /// Returns the last tick that the job of a view has completed or given up, or zero.
+    pub(crate) fn passed(&self, id: RelationId) -> Timestamp {
+        self.view(id).and_then(|view| view.at.max(view.abandoned)).unwrap_or_default()
+    }
+
     /// Gives up the tick that a view is running. Its job continues.
     pub(crate) fn abandon(&mut self, id: RelationId) {
         let Some(view) = self.view_mut(id) else { return };

@@ -2,9 +2,13 @@
 //!
 //! - `record`: the records, and the durable state of a relation
 //! - `relation`: a relation with its files and its readers
+//! - `versions`: how far back a history reaches
+//! - `refreshes`: which changes a webhook gets apart
 
 pub(crate) mod record;
+pub(crate) mod refreshes;
 pub(crate) mod relation;
+pub(crate) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +17,7 @@ use std::time::Duration;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_relation::{Change, Part};
 
-use self::record::{CatalogHead, Entry, Record, Stored, Summary};
+use self::record::{CatalogHead, Discarded, Entry, Record, Stored, Summary};
 use self::relation::{Relation, Run};
 use crate::schedule::{Outcome, RelationId, Schedule, ViewShape};
 
@@ -178,6 +182,20 @@ impl State {
         self.log.catalog.as_ref()
     }
 
+    /// Returns what each restore has discarded, oldest first.
+    pub(crate) fn discarded(&self) -> &[Discarded] {
+        &self.log.discarded
+    }
+
+    /// Returns whether a view has replaced another while it was behind, and has had no tick since.
+    pub(crate) fn is_switching(&self, url: &str) -> bool {
+        self.relations.get(url).is_some_and(|view| {
+            view.may_switch_later
+                && view.stored.ended.is_none()
+                && self.schedule.frontier(view.id).is_none()
+        })
+    }
+
     /// Returns the durable state.
     pub(crate) fn summary(&self) -> Summary {
         let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
@@ -248,12 +266,19 @@ impl State {
                 self.schedule.set_period(id, Duration::from_millis(period_ms));
             }
             Entry::End => self.schedule.end(id, at),
-            Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
+            Entry::Succeed { predecessor, .. } => {
+                relation.may_switch_later = true;
+                self.hand_over(&predecessor, url, at);
+            }
             Entry::History { .. } => {
                 relation.is_history_full = false;
                 self.count_subscribers(url);
             }
-            Entry::Define { .. } | Entry::Switch { .. } | Entry::Drop | Entry::Catalog { .. } => {}
+            Entry::Define { .. }
+            | Entry::Switch { .. }
+            | Entry::EachRefresh
+            | Entry::Drop
+            | Entry::Catalog { .. } => {}
         }
         if may_break_views {
             let dependents: Vec<_> = self.schedule.dependents(id).collect();
@@ -340,9 +365,10 @@ impl State {
 
     /// Trims a relation, and returns the runs of its changes in memory that nobody reads apart.
     pub(crate) fn mergeable_runs(&mut self, url: &str) -> Vec<Run> {
-        let boundaries = self.trim(url);
+        let mut boundaries = self.trim(url);
         let relation = self.relations.get(url).filter(|it| !it.stored.definition.is_log);
         let relation = relation.filter(|_| self.successor(url).is_none());
+        boundaries.extend(relation.into_iter().flat_map(|input| self.kept_cuts(input)));
         let changes: Vec<_> =
             relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
         let stored_until = relation.and_then(Relation::files).map(|it| it.at).unwrap_or_default();
@@ -361,6 +387,18 @@ impl State {
         let run =
             |run: &[Arc<Change>]| Run { changes: run.to_vec(), is_kept_apart: run[0].at > apart };
         runs.filter(|run| run.len() > 1).map(run).collect()
+    }
+
+    /// Replaces a run of changes by one with these parts, unless a view has stopped within it meanwhile.
+    pub(crate) fn replace_run(&mut self, url: &str, run: &Run, parts: Vec<Part>) {
+        let Some(id) = self.relations.get(url).map(|relation| relation.id) else { return };
+        let Some((first, last)) = run.changes.first().zip(run.changes.last()) else { return };
+        let committed = self.readers(id).into_iter().map(|(_, at)| at);
+        let running = self.schedule.dependents(id).flat_map(|view| self.schedule.uncommitted(view));
+        let is_cut = committed.chain(running).any(|at| (first.at..last.at).contains(&at));
+        if let Some(relation) = self.relations.get_mut(url).filter(|_| !is_cut) {
+            relation.replace(run, parts);
+        }
     }
 
     /// Returns the ids of relations, and the first timestamp from `floor` on for which all of them have

@@ -114,6 +114,8 @@ pub(crate) enum Entry {
     },
     /// Since version 4: sets [`Stored::switched`] of a view that was behind when it became a successor.
     Switch { at: Timestamp },
+    /// Since version 4: sets [`Stored::takes_each_refresh`].
+    EachRefresh,
     /// Removes the relation.
     Drop,
     /// Since version 4: changes the catalog. It belongs to no relation, so its URL is empty.
@@ -170,7 +172,12 @@ pub(crate) struct History {
 impl History {
     /// Returns the timestamp after which it has every change.
     pub(crate) fn start(self, now: Timestamp) -> Timestamp {
-        self.since.max(Timestamp(now.0.saturating_sub(self.length_ms.saturating_mul(1000))))
+        self.since.max(self.expired(now))
+    }
+
+    /// Returns the timestamp up to which changes are too old for it.
+    pub(crate) fn expired(self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_sub(self.length_ms.saturating_mul(1000)))
     }
 }
 
@@ -245,6 +252,9 @@ pub(crate) struct Stored {
     /// Since version 4: see [`switched`](Self::switched).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) switched: Option<Timestamp>,
+    /// Since version 4: whether it is a view that takes [each refresh](super::refreshes) of its input.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) takes_each_refresh: bool,
 }
 
 impl Stored {
@@ -265,6 +275,7 @@ impl Stored {
             created: None,
             identity: None,
             switched: None,
+            takes_each_refresh: false,
         }
     }
 
@@ -277,6 +288,11 @@ impl Stored {
     /// For a view that was behind at [`since`](Self::since), that is its next tick.
     pub(crate) fn switched(&self) -> Timestamp {
         self.switched.unwrap_or_else(|| self.since())
+    }
+
+    /// Returns the first timestamp for which it may know its own rows.
+    pub(crate) fn known_from(&self) -> Timestamp {
+        self.lost_until.max(self.switched()).max(self.created.unwrap_or_default())
     }
 
     /// Returns whether only the job of a view, or a shared source, may change it.
@@ -322,6 +338,7 @@ impl Stored {
                 self.ended = Some(at);
                 self.view.iter_mut().for_each(|view| view.inputs.clear());
             }
+            Entry::EachRefresh => self.takes_each_refresh = true,
             Entry::Switch { at } => self.switched = Some(at),
             Entry::Succeed { predecessor, earlier, identity } => {
                 self.identity = identity;

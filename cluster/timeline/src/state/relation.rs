@@ -18,6 +18,34 @@ const HISTORY_BYTES: u64 = 1 << 30;
 const CHANGE_BYTES: u64 = 1024;
 const STEP_BYTES: u64 = 128;
 
+/// The size of changes that are kept apart.
+#[derive(Default)]
+pub(super) struct HistorySize {
+    in_memory: u64,
+    bytes: u64,
+}
+
+impl HistorySize {
+    /// Adds a change, and returns whether all changes still fit.
+    pub(super) fn add(&mut self, change: &Change) -> bool {
+        let inline = change.parts.iter().filter(|part| matches!(part, Part::Rows(_)));
+        self.in_memory += CHANGE_BYTES + STEP_BYTES * change.steps.len() as u64;
+        self.in_memory += inline.map(Part::bytes).sum::<u64>();
+        self.bytes += change.parts.iter().map(Part::bytes).sum::<u64>();
+        self.in_memory <= HISTORY_MEMORY_BYTES && self.bytes <= HISTORY_BYTES
+    }
+
+    /// Adds the changes after `start`, newest first. Returns the timestamp of the first that does not fit.
+    pub(super) fn add_until_full(
+        &mut self,
+        stored: &Stored,
+        start: Timestamp,
+    ) -> Option<Timestamp> {
+        let mut kept = stored.changes.iter().rev().take_while(|change| change.at > start);
+        kept.find(|change| !self.add(change)).map(|change| change.at)
+    }
+}
+
 /// What the users of a relation share. `writers` is locked before `files`.
 #[derive(Debug)]
 pub(crate) struct Handle {
@@ -79,6 +107,10 @@ pub(crate) struct Relation {
     pub(crate) needs_compaction: bool,
     /// Whether its history has been shortened because of its size.
     pub(crate) is_history_full: bool,
+    /// Whether it has become a successor under this leader, so that its switch may still move to its next tick.
+    pub(crate) may_switch_later: bool,
+    /// For a view that takes each refresh, whether too many have waited since its job was last told.
+    pub(crate) has_merged_refreshes: Cell<bool>,
 }
 
 impl Relation {
@@ -113,6 +145,8 @@ impl Relation {
             is_suspect: false,
             needs_compaction: false,
             is_history_full: false,
+            may_switch_later: false,
+            has_merged_refreshes: Cell::default(),
         }
     }
 
@@ -238,16 +272,9 @@ impl Relation {
     /// Shortens its history to what fits, and returns the timestamp after which that has every change.
     fn fit_history(&mut self, now: Timestamp) -> Option<Timestamp> {
         let start = self.stored.history?.start(now);
-        let (mut in_memory, mut bytes) = (0, 0);
-        let mut kept = self.stored.changes.iter().rev().take_while(|change| change.at > start);
-        let too_much = kept.find(|change| {
-            let inline = change.parts.iter().filter(|part| matches!(part, Part::Rows(_)));
-            in_memory += CHANGE_BYTES + STEP_BYTES * change.steps.len() as u64;
-            in_memory += inline.map(Part::bytes).sum::<u64>();
-            bytes += change.parts.iter().map(Part::bytes).sum::<u64>();
-            in_memory > HISTORY_MEMORY_BYTES || bytes > HISTORY_BYTES
-        });
-        let Some(since) = too_much.map(|change| change.at) else { return Some(start) };
+        let Some(since) = HistorySize::default().add_until_full(&self.stored, start) else {
+            return Some(start);
+        };
         if !std::mem::replace(&mut self.is_history_full, true) {
             let table = &self.stored.definition.name;
             tracing::warn!(

@@ -32,8 +32,10 @@ pub(super) struct Leader {
 
 /// The job of a view that copies the table.
 pub(super) struct Copier {
-    job: ViewJob,
+    pub(super) job: ViewJob,
     position: Option<Timestamp>,
+    /// The changes of each tick that had any.
+    pub(super) received: Vec<Rows>,
 }
 
 impl Drop for Leader {
@@ -86,6 +88,7 @@ impl Leader {
         rows
     }
 
+    /// Starts the job of a view. The view `hook` takes each refresh.
     pub(super) async fn start_view(&self, name: &str) -> Copier {
         let input = Input { relation: Arc::clone(&self.table), following: Following::Changes };
         let spec = ViewSpec { inputs: vec![input], period_ms: 1, uses_clock: false };
@@ -93,7 +96,8 @@ impl Leader {
         self.timeline.define_view(&view, spec).await.unwrap();
         let checkpoint = self.timeline.checkpoint(view.url());
         let position = checkpoint.map(|checkpoint| Timestamp(checkpoint.manifest.parse().unwrap()));
-        Copier { job: self.timeline.attach(view.url(), false).unwrap(), position }
+        let job = self.timeline.attach(view.url(), false).unwrap();
+        Copier { job: job.taking_each_refresh(name == "hook"), position, received: Vec::new() }
     }
 
     /// Lets a job complete its next tick.
@@ -120,6 +124,7 @@ impl Leader {
         };
         copier.position = Some(changed);
         let (manifest, parts) = (changed.to_string().into(), rows.parts());
+        copier.received.extend((!parts.is_empty()).then_some(rows));
         let commit = ViewCommit { tick: Some(at), number: 1, manifest, parts, is_restless: false };
         copier.job.commit(commit).await
     }

@@ -1,5 +1,6 @@
 //! Tests of the log and of [`Timeline`](crate::Timeline), on a store in memory.
 
+mod cursors;
 mod leaders;
 mod log;
 mod store;

@@ -21,6 +21,8 @@ pub(super) enum Kind {
     Memory,
     /// An integer within these inclusive bounds.
     Number { min: u64, max: u64 },
+    /// A timestamp or a position of a subscription.
+    Position,
     /// A number from 1 to 100, which may have a fraction.
     Factor,
     /// One of these keywords, in any case.
@@ -210,8 +212,8 @@ pub(super) const KEYS: &[Key] = &[
     Key {
         name: READ_RESUME_AFTER,
         default: "0",
-        kind: Kind::Number { min: 0, max: 1 << 53 },
-        description: "timestamp after which SUBSCRIBE resumes, whatever its text says; 0 for none",
+        kind: Kind::Position,
+        description: "point after which SUBSCRIBE resumes, whatever its text says; 0 for none",
     },
     Key {
         name: READ_TIMEOUT,

@@ -21,6 +21,7 @@ fn settings() -> Vec<String> {
             Kind::Duration => "duration".to_owned(),
             Kind::Memory => "size".to_owned(),
             Kind::Number { min, max } => format!("integer, {min} to {max}"),
+            Kind::Position => "timestamp or position".to_owned(),
             Kind::Factor => "number, 1 to 100".to_owned(),
             Kind::OneOf(values) => code(values),
             Kind::Reference => "reference".to_owned(),

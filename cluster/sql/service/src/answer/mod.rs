@@ -15,6 +15,14 @@ use tokio::runtime::Handle;
 
 use self::consolidate::Consolidator;
 
+/// The key in the metadata of a subscription's schema that has the origin of its positions.
+pub(crate) const ORIGIN: &str = "rainstorm.origin";
+
+/// Returns the position of a subscriber as a client gets it.
+pub(crate) fn position_text(at: u64, origin: &str) -> String {
+    format!("{at}@{origin}")
+}
+
 /// The name of the result in errors about memory.
 const MEMORY_HOLDER: &str = "the result of the query";
 

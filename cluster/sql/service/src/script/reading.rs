@@ -21,7 +21,9 @@ use rainstorm_planner::user::Role;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, tables_of, with_small_sides_held};
-use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp, stored_bytes};
+use rainstorm_timeline::{
+    Behind, Definition, Timeline, Timestamp, check_past_columns, stored_bytes,
+};
 
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
@@ -237,12 +239,14 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<Option<(Arc<Timeline>, Read)>, Stop> {
         let (mut relations, mut by_path, mut in_files) = (Vec::new(), Vec::new(), in_files);
+        let mut managed = Vec::new();
         for scan in scans {
             match ManagedScan::of(&scan.options)? {
                 Some(ManagedScan { reads: Reads::Ticks(_), .. }) => {}
                 Some(ManagedScan { relation, reads, .. }) => {
                     in_files |= reads == Reads::Files;
                     relations.push(relation);
+                    managed.push(scan);
                 }
                 None => by_path.push(scan),
             }
@@ -255,10 +259,12 @@ impl ScriptRun {
         let reader = self.reader();
         self.scripts.warn_of_lead(&timeline, reader.settings.as_of, events).await?;
         let (mut read, warnings) = match self.transaction() {
-            _ if let Some(at) = reader.settings.as_of => (
-                self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?,
-                Vec::new(),
-            ),
+            _ if let Some(at) = reader.settings.as_of => {
+                let read =
+                    self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?;
+                check_past_columns(&managed, &read.snapshots, at)?;
+                (read, Vec::new())
+            }
             Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
             None => {
                 (self.scripts.read(&timeline, &relations, &reader, in_files).await?, Vec::new())

@@ -46,14 +46,14 @@ impl Scripts {
     /// Waits until the view has the session's writes, and then follows it.
     async fn serve(&self, mut subscriber: Subscriber, reader: &Reader) -> Result<(), Stop> {
         let (timeline, catalog) = (self.runner.timeline().open().await?, &self.planner.catalog);
-        let SubscriptionOptions { has_checkpoints, has_snapshot, as_of, .. } =
+        let SubscriptionOptions { has_checkpoints, has_snapshot, as_of: wanted, .. } =
             subscriber.subscription.options;
         let (relations, mut reader) = ([Arc::clone(&subscriber.relation)], reader.clone());
         if !subscriber.subscription.view.is_materialized_view() {
             timeline.record(&subscriber.relation).await?;
         }
-        self.warn_of_lead(&timeline, as_of, &subscriber.events).await?;
-        let as_of = match as_of {
+        self.warn_of_lead(&timeline, wanted, &subscriber.events).await?;
+        let as_of = match wanted {
             Some(at) => Some(self.reached(&timeline, at).await?),
             None => None,
         };
@@ -66,12 +66,20 @@ impl Scripts {
         // The view may have been rebuilt meanwhile.
         let served = read.snapshots.into_values().next().map(|served| served.relation);
         if let Some(served) = served.filter(|it| it.url() != subscriber.relation.url()) {
-            subscriber.move_to(&served, true)?;
+            subscriber.move_to(&served, &timeline)?;
         }
         let (relation, routers) = (Arc::clone(&subscriber.relation), &self.routers);
         let leader = Leader { timeline: &timeline, catalog, routers };
+        if let Some((origin, at)) = subscriber.subscription.options.origin.as_ref().zip(wanted) {
+            timeline.check_position(&relation, origin, at)?;
+        }
+        subscriber.origin = timeline.origin(&relation)?;
+        timeline.await_switch(&relation).await?;
         if let Some(at) = as_of {
-            let follower = timeline.follow_after(&relation, at)?;
+            let (version, follower) = timeline.follow_after(&relation, at).await?;
+            if version.url() != relation.url() {
+                subscriber.move_to(&version, &timeline)?;
+            }
             let rows =
                 if has_snapshot { Some(timeline.rows_at(&relation, at).await?.0) } else { None };
             let checkpoint = follower.checkpoint().unwrap_or_default();

@@ -20,6 +20,7 @@ use super::error::{Result, StatementError};
 use super::leader::Leader;
 pub(super) use crate::answer::schema_of;
 use crate::answer::{FinalRows, PendingRows, split_weights};
+use crate::answer::{ORIGIN, position_text};
 use crate::script::write::values::Inserted;
 
 /// The columns of a result.
@@ -88,6 +89,8 @@ struct OpenResult {
     started: RowsStarted,
     /// The number of columns, with those that only sort.
     width: usize,
+    /// The origin of the positions of a subscription.
+    origin: Option<String>,
     pending: Option<PendingRows>,
     /// Keeps the final rows within the memory limit until they have been read.
     finished: Option<FinalRows>,
@@ -143,6 +146,11 @@ impl Execution {
     /// Returns how the leader has described the result, while it is read.
     pub fn announcement(&self) -> Option<&RowsStarted> {
         self.result.as_ref().map(|result| &result.started)
+    }
+
+    /// Returns the position that a subscription has at a timestamp. A leader of release 0.3 has none.
+    pub fn position(&self, at: u64) -> Option<String> {
+        Some(position_text(at, self.result.as_ref()?.origin.as_ref()?))
     }
 
     /// Returns the number of rows that it has written, updated or deleted.
@@ -230,8 +238,9 @@ impl Execution {
 
 impl OpenResult {
     fn new(started: RowsStarted) -> Result<Self> {
-        let width = schema_of(&started.schema)?.fields().len();
-        Ok(Self { pending: PendingRows::of(&started)?, finished: None, started, width })
+        let schema = schema_of(&started.schema)?;
+        let (width, origin) = (schema.fields().len(), schema.metadata().get(ORIGIN).cloned());
+        Ok(Self { pending: PendingRows::of(&started)?, finished: None, started, width, origin })
     }
 
     /// Returns the visible columns of a batch, after the kinds of its changes if it has any.

@@ -21,6 +21,7 @@ use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 pub(crate) use self::output::Subscriber;
 use self::router::Route;
 pub(crate) use self::router::Routers;
+use self::shape::Shape;
 use crate::events::Stop;
 use crate::session::catalog::SharedCatalog;
 
@@ -71,6 +72,7 @@ impl Subscriber {
         let mut catalog_changes = leader.catalog.changes();
         // The catalog lacks the tables of a session or a script.
         let is_listed = self.subscription.view.is_materialized_view()
+            || leader.timeline.is_replaced(self.relation.url())
             || self.listed(&leader.catalog.snapshot().await?.catalog).is_some();
         let successor =
             async |it: &Self| if is_listed { it.successor(leader).await } else { Ok(None) };
@@ -217,20 +219,49 @@ impl Subscriber {
     ) -> Result<Option<Route>, Stop> {
         let timeline = leader.timeline;
         let before = timeline.latest(self.relation.url())?;
-        self.move_to(successor, false)?;
-        timeline
-            .read(std::slice::from_ref(successor), position.complete, SUCCESSOR_TIMEOUT)
-            .await?;
-        let (after, follower) = timeline.follow(successor, true).await?;
-        *position = Position::new(follower, position.complete, position.checkpoint + 1);
-        position.complete = position.follower.frontier().max(position.complete);
+        timeline.await_switch(successor).await?;
+        let switch = self.switch_in_history(timeline, successor).await?;
+        let (at, after, follower) = if let Some(switch) = switch {
+            switch
+        } else {
+            timeline
+                .read(std::slice::from_ref(successor), position.complete, SUCCESSOR_TIMEOUT)
+                .await?;
+            let (rows, follower) = timeline.follow(successor, true).await?;
+            (follower.frontier().max(position.complete), rows, follower)
+        };
+        let version = Arc::clone(&after.relation);
+        self.move_to(&version, timeline)?;
+        // The subscriber may see only a part of the key, by which the later changes are paired.
+        let keyed =
+            std::mem::replace(&mut self.shape, Shape::new(&self.subscription, &version, false));
+        *position = Position::new(follower, at, position.checkpoint + 1);
         let route = self.route(leader, position).await?;
         let changes =
             net_of_replacement(Vec::new(), [before, after], &self.shape.read, &self.context);
-        self.send_net(self.time(position, position.complete), changes).await?;
-        self.complete(position.complete).await?;
-        // Later changes are paired by the whole key, of which the subscriber may see only a part.
-        self.move_to(successor, true).map(|()| route)
+        self.send_net(self.time(position, at), changes).await?;
+        self.shape = keyed;
+        self.complete(at).await.map(|()| route)
+    }
+
+    /// Returns the timestamp of the next switch, the rows then, and the follower of the later changes, if the
+    /// subscriber needs each change and the history has them.
+    async fn switch_in_history(
+        &self,
+        timeline: &Arc<Timeline>,
+        newest: &Definition,
+    ) -> Result<Option<(Timestamp, Snapshot, Follower)>, Error> {
+        let switch = timeline.switch_after(newest, self.relation.url()).filter(|_| self.is_exact());
+        let Some(at) = switch else { return Ok(None) };
+        let read = async {
+            let (_, follower) = timeline.follow_after(newest, at).await?;
+            Ok((at, timeline.rows_at(newest, at).await?.0, follower))
+        };
+        match read.await {
+            // The switch has expired meanwhile.
+            Err(Error::Invalid(_)) => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     /// Returns the table or view that the catalog serves from the followed relation.

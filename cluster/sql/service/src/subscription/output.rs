@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, new_null_array};
+use arrow::datatypes::FieldRef;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_builtin::http::read_log;
@@ -15,10 +16,11 @@ use rainstorm_core::{Error, RowKind};
 use rainstorm_planner::steps::Subscription;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Part, Snapshot, conform, net};
-use rainstorm_timeline::{Definition, Timeline, Timestamp};
+use rainstorm_timeline::{Definition, Timeline, Timestamp, past_difference};
 
 use super::net::{MEMORY_HOLDER, NetChanges, failed};
 use super::shape::Shape;
+use crate::answer::{ORIGIN, position_text};
 use crate::events::{Events, Stop, rows_started, send, send_rows};
 use crate::key_order::sorted_if_few;
 
@@ -36,6 +38,8 @@ pub(crate) struct Subscriber {
     pub(crate) relation: Arc<Definition>,
     pub(crate) context: ConnectorContext,
     pub(crate) events: Events,
+    /// What its positions have after their timestamps. It is set before the subscription is announced.
+    pub(crate) origin: String,
     pub(super) shape: Shape,
     zone: Zone,
 }
@@ -49,25 +53,41 @@ impl Subscriber {
         events: Events,
     ) -> Self {
         let shape = Shape::new(&subscription, &relation, true);
-        Self { subscription, relation, context, events, shape, zone }
+        Self { subscription, relation, context, events, origin: String::new(), shape, zone }
     }
 
-    /// Moves to another build of its view. Fails unless that has the columns that it reads.
+    /// Moves to another version of its relation. Fails unless that has the columns that it reads. A version
+    /// that has been replaced may lack some, which are then NULL.
     pub(crate) fn move_to(
         &mut self,
         relation: &Arc<Definition>,
-        adds_key: bool,
+        timeline: &Timeline,
     ) -> Result<(), Stop> {
-        self.check_columns(&relation.schema)?;
-        self.shape = Shape::new(&self.subscription, relation, adds_key);
+        if timeline.is_replaced(relation.url()) {
+            for field in self.named_columns() {
+                if let Some(cause) = past_difference(field, &relation.schema) {
+                    return Err(
+                        self.ended(&format!("it reads the column '{}', but {cause}", field.name()))
+                    );
+                }
+            }
+        } else {
+            self.check_columns(&relation.schema)?;
+        }
+        self.shape = Shape::new(&self.subscription, relation, true);
         self.relation = Arc::clone(relation);
         Ok(())
     }
 
+    /// Returns the columns that the statement names.
+    fn named_columns(&self) -> impl Iterator<Item = &FieldRef> {
+        let filter = self.subscription.options.filter.iter();
+        self.subscription.columns().iter().chain(filter.flat_map(|filter| filter.columns.fields()))
+    }
+
     /// Fails unless these columns include those that the statement names.
     pub(super) fn check_columns(&self, columns: &arrow::datatypes::Schema) -> Result<(), Stop> {
-        let filtered = self.subscription.options.filter.iter().flat_map(|it| it.columns.fields());
-        let lost = self.subscription.schema.fields()[2..].iter().chain(filtered).find(|field| {
+        let lost = self.named_columns().find(|field| {
             !columns
                 .field_with_name(field.name())
                 .is_ok_and(|it| it.data_type() == field.data_type())
@@ -77,9 +97,10 @@ impl Subscriber {
         })
     }
 
-    /// Sends the columns of the result.
+    /// Sends the columns of the result, and the origin of its positions.
     pub(crate) async fn announce(&self) -> Result<(), Stop> {
-        let schema = with_shown_zone(&self.subscription.schema, self.zone);
+        let mut schema = with_shown_zone(&self.subscription.schema, self.zone);
+        schema.metadata.insert(ORIGIN.to_owned(), self.origin.clone());
         send(&self.events, rows_started(&schema, None, false)?).await
     }
 
@@ -194,11 +215,16 @@ impl Subscriber {
         rows: &RecordBatch,
     ) -> Result<(), Stop> {
         let schema = &self.subscription.schema;
-        let own: [ArrayRef; 2] = [
-            Arc::new(StringViewArray::from_iter_values(ops)),
-            Arc::new(Int64Array::from_value(time as i64, rows.num_rows())),
-        ];
-        let columns = [&own, &rows.columns()[..schema.fields().len() - own.len()]].concat();
+        let ops = StringViewArray::from_iter_values(ops);
+        let position = |op| (op == Some(PROGRESS)).then(|| position_text(time, &self.origin));
+        let positions =
+            self.subscription.options.has_position.then(|| {
+                Arc::new(ops.iter().map(position).collect::<StringViewArray>()) as ArrayRef
+            });
+        let times = Int64Array::from_value(time as i64, rows.num_rows());
+        let mut columns: Vec<ArrayRef> = vec![Arc::new(ops), Arc::new(times)];
+        columns.extend_from_slice(&rows.columns()[..self.subscription.columns().len()]);
+        columns.extend(positions);
         let rows = RecordBatch::try_new(Arc::clone(schema), columns).map_err(failed)?;
         self.in_time(send_rows(&self.events, &rows)).await
     }

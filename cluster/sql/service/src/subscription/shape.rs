@@ -36,7 +36,7 @@ impl Shape {
         };
         let keys =
             relation.key.iter().filter(|_| adds_key).map(|it| &relation.schema.fields()[*it]);
-        let sent = add(&mut subscription.schema.fields()[2..].iter().chain(keys));
+        let sent = add(&mut subscription.columns().iter().chain(keys));
         let read = add(&mut filter.iter().flat_map(|filter| filter.columns.fields()));
         let key = relation.key_names().into_iter().map(|name| sent.index_of(name).ok());
         Self { key: key.collect::<Option<_>>().unwrap_or_default(), sent, read, filter }
