@@ -23,7 +23,7 @@ use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, Id};
 
-use super::changes::{TableEvent, resolve, rewritten, since_truncation, whole_rows};
+use super::changes::{Resolved, TableEvent, resolve, rewritten, since_truncation, whole_rows};
 use super::status::Progress;
 
 const FORMAT: Format = Format::new("mirrored table", 1);
@@ -288,11 +288,7 @@ impl Generation {
             Phase::Consistent if !events.is_empty() => {
                 let resolved =
                     resolve(timeline, &self.rows(timeline).await?, &events, context).await?;
-                if resolved.lacks_a_row {
-                    self.stop("the log has updated a row that the copy lacks".to_owned());
-                } else {
-                    parts.extend(resolved.parts);
-                }
+                parts.extend(self.accept(resolved));
             }
             Phase::Copying(_) if self.relation.key.is_empty() => {
                 parts.extend(self.copy_at_once(events, has_passed, context).await?);
@@ -318,6 +314,15 @@ impl Generation {
             state,
             ends,
         }))
+    }
+
+    /// Returns the changes of a consistent table, or stops it if they are incomplete.
+    pub(super) fn accept(&mut self, resolved: Resolved) -> Vec<Part> {
+        if resolved.lacks_a_row {
+            self.stop("the log has updated a row that the copy lacks".to_owned());
+            return Vec::new();
+        }
+        resolved.parts
     }
 
     /// Applies events and any range that has been read, to a table with a key.

@@ -20,6 +20,7 @@ use super::changes::TableEvent;
 use super::generation::Copied;
 use super::status::{Key, Source, SourceFault, Status};
 use super::tables::Tables;
+use super::transactions::Transactions;
 use crate::inference::upstream_of;
 use crate::script::pipelines::Pipelines;
 
@@ -203,7 +204,7 @@ struct Mirror {
     stored: String,
     stored_at: Instant,
     /// The events of whole transactions that are not committed yet, and those of the next transaction.
-    events: BTreeMap<Key, Vec<TableEvent>>,
+    events: Transactions,
     open: OpenTransaction,
     copies: JoinSet<(Key, Result<Copied>)>,
     /// Whether the log has had an end. A log that is not the source's may fail only after it is opened.
@@ -362,7 +363,7 @@ impl Mirror {
                     *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
                     bytes += self.open.bytes;
                     for (key, event) in std::mem::take(&mut self.open).events {
-                        self.events.entry(key).or_default().push(event);
+                        self.events.last.entry(key).or_default().push(event);
                     }
                     for (table, state) in states {
                         self.tables
@@ -372,8 +373,10 @@ impl Mirror {
                     }
                     // A history must have a row that one transaction adds and the next removes.
                     let mut changed =
-                        self.events.keys().filter_map(|key| self.tables.generations.get(key));
-                    if changed.any(|table| self.timeline.has_history(table.relation.url())) {
+                        self.events.last.keys().filter_map(|key| self.tables.generations.get(key));
+                    if changed.any(|table| self.timeline.has_history(table.relation.url()))
+                        && !(self.timeline.uses_version_4() && self.events.end_step())
+                    {
                         return Ok(None);
                     }
                 }
@@ -416,10 +419,15 @@ impl Mirror {
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
     async fn commit(&mut self) -> Result<bool> {
         let (mut writes, now) = (Vec::new(), self.pipelines.node.clock.instant());
-        let mut has_news = false;
+        let generations = &mut self.tables.generations;
+        let mut steps = self
+            .events
+            .take_steps(generations, &self.timeline, &self.pipelines.node.connectors)
+            .await?;
+        let mut has_news = steps.iter().flatten().any(|write| write.ends);
         for (key, generation) in &mut self.tables.generations {
             let (events, was_consistent) =
-                (self.events.remove(key).unwrap_or_default(), generation.is_consistent());
+                (self.events.last.remove(key).unwrap_or_default(), generation.is_consistent());
             let has_passed = |end: &str| self.upstream.has_passed(&self.position, end);
             let write = generation
                 .advance(events, has_passed, (&self.timeline, &self.pipelines.node.connectors))
@@ -428,9 +436,9 @@ impl Mirror {
                 && (generation.is_stopped() || generation.is_consistent() != was_consistent);
             writes.extend(write);
         }
-        self.events.clear();
+        self.events.last.clear();
         let is_due = self.position != self.stored && now >= self.stored_at + IDLE_INTERVAL;
-        if writes.is_empty() && !is_due {
+        if writes.is_empty() && steps.is_empty() && !is_due {
             return Ok(false);
         }
         let position = Position {
@@ -441,7 +449,8 @@ impl Mirror {
         let (relation, state) =
             (Arc::clone(&self.relation), Some(serde_json::json!(position).to_string().into()));
         writes.push(MirrorWrite { relation, parts: Vec::new(), state, ends: false });
-        self.timeline.write_mirror(writes).await?;
+        steps.push(writes);
+        self.timeline.write_mirror_steps(steps).await?;
         (self.stored, self.stored_at) = (position.log, now);
         Ok(has_news)
     }

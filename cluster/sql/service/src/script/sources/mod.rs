@@ -8,6 +8,7 @@
 //! - `tables`: adds, serves and removes the generations of its tables
 //! - `generation`: one copy of a table, and how it is reconciled with the log
 //! - `changes`: turns what the log says about a table into changes of whole rows
+//! - `transactions`: keeps the transactions of one commit apart, for histories
 //! - `health`: the state and the lag of each source, for the metrics
 //! - `status`: what the leader knows of each source
 
@@ -18,6 +19,7 @@ mod mirror;
 pub(super) mod status;
 mod steps;
 mod tables;
+mod transactions;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
