@@ -47,6 +47,10 @@ def ids(changes):
     return [it["after"]["id"] for it in changes]
 
 
+def operations(changes):
+    return [f"+{it['after']['id']}" if it["after"] else f"-{it['before']['id']}" for it in changes]
+
+
 @pytest.mark.shared_cluster
 def test_changes_arrive_in_order_and_signed(api, receiver):
     secret = " ".join(f"whsec_{base64.b64encode(key).decode()}" for key in KEYS)
@@ -81,11 +85,11 @@ def test_the_updates_of_many_keys_delete_none(api, receiver):
         CREATE SINK hook FROM t {options(receiver, ", 'batch.max-rows' = '9000'")};
         UPDATE t SET n = 2""")
 
-    def operations():
+    def counts():
         return Counter(change["op"] for batch in receiver.accepted() for change in batch)
 
-    wait_until("all changes arrive", lambda: operations().total() >= 18000)
-    assert operations() == {"insert": 9000, "update": 9000}
+    wait_until("all changes arrive", lambda: counts().total() >= 18000)
+    assert counts() == {"insert": 9000, "update": 9000}
 
 
 def test_a_sink_that_gains_dead_letters_gets_past_a_refusal(api, receiver):
@@ -122,6 +126,7 @@ def test_a_message_is_repeated_unchanged_also_after_a_restart(api, rainstorm, re
     times = [it.at for it in receiver.messages[1:5]]
     assert all(later - earlier > 0.9 for earlier, later in itertools.pairwise(times))
     assert api.sql("INSERT INTO t (id) VALUES (3); FLUSH; SELECT COUNT(*) FROM v") == [[3]]
+    api.sql("DELETE FROM t WHERE id = 3; FLUSH; INSERT INTO t (id) VALUES (3); FLUSH")
     wait_until("the sink shows why it waits", lambda: "answered" in str(sink(api)["error"]))
 
     for name in ["w1", "m1"]:
@@ -129,8 +134,8 @@ def test_a_message_is_repeated_unchanged_also_after_a_restart(api, rainstorm, re
     for name in ["m1", "w1"]:
         rainstorm.start_node(name)
     receiver.answer = lambda _: 200
-    assert ids(receiver.wait_for(3)) == [1, 2, 3]
-    assert len({(it.id, it.body) for it in receiver.messages}) == 3
+    assert operations(receiver.wait_for(5)) == ["+1", "+2", "+3", "-3", "+3"]
+    assert len({(it.id, it.body) for it in receiver.messages}) == 5
 
 
 @pytest.mark.parametrize("status", [401, 410])
@@ -146,6 +151,16 @@ def test_a_closed_endpoint_suspends_the_sink(api, receiver, status):
     assert ids(receiver.wait_for(2)) == [1, 2]
     assert len({it.id for it in receiver.messages}) == 2
     assert sink(api)["error"] is None
+
+
+@pytest.mark.shared_cluster
+def test_a_suspended_sink_gets_each_refresh_also_across_a_replacement(api, receiver):
+    api.sql(f"""CREATE MATERIALIZED VIEW v {FRESH} AS SELECT id FROM t WHERE id < 9;
+        CREATE SINK hook FROM v {FRESH} {options(receiver)}; ALTER SINK hook SUSPEND;
+        INSERT INTO t (id) VALUES (1), (9); FLUSH; DELETE FROM t WHERE id = 1; FLUSH;
+        CREATE OR REPLACE MATERIALIZED VIEW v {FRESH} AS SELECT id FROM t;
+        SELECT * FROM v; DELETE FROM t; FLUSH; ALTER SINK hook RESUME""")
+    assert operations(receiver.wait_for(4)) == ["+1", "-1", "+9", "-9"]
 
 
 def test_refusals_and_redirects_become_dead_letters(api, receiver):

@@ -90,7 +90,9 @@ impl View {
             return;
         };
         match timeline.attach(self.plan.relation.url(), false) {
-            Ok(job) => self.attached = Some((timeline, job)),
+            Ok(job) => {
+                self.attached = Some((timeline, job.taking_each_refresh(self.plan.notifies)));
+            }
             Err(_) => self.job.send(Message::Cancel),
         }
         // The first checkpoint shows that the attempt works, and whether it is restless. Adopted
@@ -110,6 +112,9 @@ impl View {
             let is_restless = self.plan.has_timers || manager.has_unticked_source();
             self.triggered = Triggered { epoch, tick: self.due.take(), is_restless };
             self.triggered.tick.inspect(|tick| self.job.tick_begun(*tick));
+            if let Some(warning) = self.attached.as_ref().and_then(|(_, job)| job.take_warning()) {
+                self.job.warn(warning);
+            }
         }
         self.triggered.tick
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::WatermarkOptions;
 use rainstorm_core::connector::timeline::{ManagedScan, ManagedSink, Reads};
+use rainstorm_core::connector::{Connector, named};
 use rainstorm_core::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec};
 use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_jobs::Prepared;
@@ -23,15 +24,17 @@ pub(super) struct ViewPlan {
     pub(super) ticked: BTreeSet<OperatorId>,
     /// Whether it may change as time passes, apart from its time predicates.
     pub(super) has_timers: bool,
+    /// Whether it is a sink whose connector [notifies](Connector::notifies), and so takes each refresh.
+    pub(super) notifies: bool,
     spec: ViewSpec,
 }
 
 impl ViewPlan {
     /// Returns `None` for any other job. Its tasks report a mark that cannot be read.
     pub(super) fn of(graph: &JobGraph) -> Option<Self> {
-        let (sink, mark) = tables(graph).find_map(|spec| match &spec.target {
-            SinkTarget::Connector { options, .. } => {
-                Some((spec.id, ManagedSink::of(options).ok()??))
+        let (sink, mark, connector) = tables(graph).find_map(|spec| match &spec.target {
+            SinkTarget::Connector { connector, options, .. } => {
+                Some((spec.id, ManagedSink::of(options).ok()??, connector))
             }
             SinkTarget::Client => None,
         })?;
@@ -61,7 +64,8 @@ impl ViewPlan {
         let ManagedSink { relation, has_upserts, is_external } = mark;
         // No sink has this id, so the committables of an external table stay in the checkpoint.
         let sink = if is_external { OperatorId(0) } else { sink };
-        Some(Self { relation, has_upserts, sink, ticked, has_timers, spec })
+        let notifies = is_external && named(connector).is_some_and(Connector::notifies);
+        Some(Self { relation, has_upserts, sink, ticked, has_timers, notifies, spec })
     }
 
     /// Adds the view to the timeline, unless it is there.

@@ -112,10 +112,7 @@ impl Delivery {
                 (format!("message {id} was refused, and the table has no '{key}': {why}"), None)
             }
             Outcome::Closed(why) => (why, None),
-            Outcome::Retry(why, requested) => {
-                let why = format!("{why}; meanwhile, net changes of one row are merged");
-                (why.clone(), Some(self.pause(why, requested)))
-            }
+            Outcome::Retry(why, requested) => (why.clone(), Some(self.pause(why, requested))),
         };
         let is_transient = pause.is_some();
         self.ledger.content.pause = pause;
