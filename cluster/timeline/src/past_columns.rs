@@ -1,13 +1,10 @@
 //! Decides which columns of a relation can be read from its earlier versions.
 
-use std::collections::BTreeMap;
-
 use arrow::datatypes::{Field, Schema};
 use datafusion::physical_expr::utils::collect_columns;
-use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
-use rainstorm_relation::Snapshot;
 
 /// Says why an earlier version with these columns cannot supply a column. One that it lacks is otherwise NULL.
 pub fn past_difference(wanted: &Field, earlier: &Schema) -> Option<&'static str> {
@@ -19,29 +16,27 @@ pub fn past_difference(wanted: &Field, earlier: &Schema) -> Option<&'static str>
     }
 }
 
-/// Checks scans against the rows of a timestamp, which are listed by the URLs that the scans have.
+/// Returns whether a scan reads another version of its relation than it was planned for.
+pub(crate) fn is_other_version(scan: &SourceSpec, version: &Definition) -> bool {
+    scan.options.get("path").is_some_and(|path| path != version.url())
+}
+
+/// Checks a scan against the version of its relation that has its rows.
 ///
 /// # Errors
-/// `Invalid` if a scan reads a column that the version of that timestamp cannot supply.
-pub fn check_past_columns(
-    scans: &[SourceSpec],
-    snapshots: &BTreeMap<String, Snapshot>,
-    at: Timestamp,
-) -> Result<()> {
-    for scan in scans {
-        let url = scan.options.get("path").map_or("", String::as_str);
-        let Some(earlier) = snapshots.get(url).filter(|rows| rows.relation.url() != url) else {
-            continue;
-        };
-        let filtered = scan.filters.iter().flat_map(collect_columns);
-        let filtered = filtered.filter_map(|column| scan.table_schema.fields().find(column.name()));
-        for field in scan.schema.fields().iter().chain(filtered.map(|(_, field)| field)) {
-            if let Some(cause) = past_difference(field, &earlier.relation.schema) {
-                let (name, column) = (&scan.table, field.name());
-                return Err(Error::Invalid(format!(
-                    "cannot read column '{column}' of '{name}' as of {at}: {cause}; leave it out of the query"
-                )));
-            }
+/// `Invalid` if that version cannot supply a column that the scan reads.
+pub fn check_past_columns(scan: &SourceSpec, version: &Definition) -> Result<()> {
+    if !is_other_version(scan, version) {
+        return Ok(());
+    }
+    let filtered = scan.filters.iter().flat_map(collect_columns);
+    let filtered = filtered.filter_map(|column| scan.table_schema.fields().find(column.name()));
+    for field in scan.schema.fields().iter().chain(filtered.map(|(_, field)| field)) {
+        if let Some(cause) = past_difference(field, &version.schema) {
+            let (name, column) = (&scan.table, field.name());
+            return Err(Error::Invalid(format!(
+                "cannot read column '{column}' of '{name}': {cause}"
+            )));
         }
     }
     Ok(())

@@ -20,6 +20,7 @@ use tokio::sync::OnceCell;
 use super::overlay::Overlay;
 use crate::keyed::values::{conform, failed};
 use crate::keyed::{Place, VisibleRows};
+use crate::past_columns::{check_past_columns, is_other_version};
 use crate::timeline::Timeline;
 
 /// A scan reads all cached rows if its filters allow more values of an index than this, or if the
@@ -40,6 +41,14 @@ struct CachedSnapshot {
     snapshot: Arc<Snapshot>,
 }
 
+impl CachedSnapshot {
+    /// Returns whether it has the rows of an earlier version of a scan's relation.
+    fn is_predecessor(&self, scan: &SourceSpec) -> bool {
+        let version = &self.snapshot.relation;
+        is_other_version(scan, version) && self.timeline.is_replaced(version.url())
+    }
+}
+
 impl RowSource for CachedSnapshot {
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
         let can_be_cached = |ManagedScan { relation, indexes, .. }: &ManagedScan| {
@@ -47,7 +56,10 @@ impl RowSource for CachedSnapshot {
             (!relation.key.is_empty() || !indexes.is_empty())
                 && fields.all(|field| relation.schema.fields().find(field.name()).is_some())
         };
-        let Some(mark) = ManagedScan::of(&spec.options)?.filter(can_be_cached) else {
+        // The columns that are read are known only when the splits are listed.
+        let needs_check = self.is_predecessor(spec);
+        let mark = ManagedScan::of(&spec.options)?;
+        let Some(mark) = mark.filter(|mark| needs_check || can_be_cached(mark)) else {
             return self.snapshot.source(spec, context);
         };
         let (rows, spec, context) = (self.clone(), Arc::new(spec.clone()), context.clone());
@@ -79,6 +91,10 @@ impl Scan {
 
     async fn choose(&self) -> Result<Origin> {
         let CachedSnapshot { timeline, snapshot } = &self.rows;
+        if self.rows.is_predecessor(&self.spec) {
+            check_past_columns(&self.spec, &snapshot.relation)?;
+            return snapshot.source(&self.spec, &self.context).map(Origin::Files);
+        }
         let ManagedScan { relation, indexes, .. } = &self.mark;
         let allowed = LiteralGuarantee::analyze(&conjunction(self.spec.filters.iter().cloned()));
         let mut indexes: Vec<_> = indexes.iter().collect();

@@ -262,7 +262,11 @@ impl ScriptRun {
             _ if let Some(at) = reader.settings.as_of => {
                 let read =
                     self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?;
-                check_past_columns(&managed, &read.snapshots, at)?;
+                // Any other scan is checked by its source, which knows the columns that it reads.
+                for scan in managed.iter().filter(|_| in_files) {
+                    let rows = scan.options.get("path").and_then(|url| read.snapshots.get(url));
+                    rows.map_or(Ok(()), |rows| check_past_columns(scan, &rows.relation))?;
+                }
                 (read, Vec::new())
             }
             Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
