@@ -233,7 +233,8 @@ def test_a_renamed_sink_keeps_its_table_and_its_changes_when_it_is_replaced(api)
     api.sql(f"CREATE OR REPLACE SINK copy FROM t WITH ({LAKE}, 'sink.maintenance' = 'false')")
     api.sql("FLUSH")
     assert rows(api, "lake.db.s") == [[2]]
-    assert "lacks any changes" in api.run("DROP SINK copy").text
+    api.sql("INSERT INTO t VALUES (3); DROP SINK copy")
+    assert sorted(rows(api, "lake.db.s")) == [[2], [3]]
 
 
 def test_no_part_of_a_definition_is_dropped_silently(rainstorm, api):

@@ -163,6 +163,18 @@ def test_a_suspended_sink_gets_each_refresh_also_across_a_replacement(api, recei
     assert operations(receiver.wait_for(4)) == ["+1", "-1", "+9", "-9"]
 
 
+@pytest.mark.shared_cluster
+def test_a_dropped_sink_first_delivers_what_is_committed(api, receiver):
+    slow = f"FRESHNESS = INTERVAL '1' HOUR {options(receiver)}"
+    api.sql(f"CREATE MATERIALIZED VIEW v AS SELECT id FROM t; CREATE SINK hook FROM v {slow}")
+    dropped = api.run("INSERT INTO t (id) VALUES (1); DROP MATERIALIZED VIEW v CASCADE")
+    assert "last changes" not in dropped.text
+    assert ids(receiver.accepted()) == [1]
+    api.sql(f"CREATE SINK hook FROM t {slow}; DELETE FROM t")
+    receiver.answer = lambda _: 410
+    assert "may not have delivered its last changes" in api.run("DROP SINK hook").text
+
+
 def test_refusals_and_redirects_become_dead_letters(api, receiver):
     with closing(Receiver()) as other:
         receiver.headers = {"Location": other.url}

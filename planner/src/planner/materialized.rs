@@ -271,11 +271,6 @@ impl ScriptPlanner<'_> {
         let kind = view.kind();
         if let RelationKind::MaterializedView(view) = &kind {
             self.push_view_step(view, ViewAction::Remove);
-            if view.table.is_sink_into_catalog() {
-                let message =
-                    format!("the table of {view} lacks any changes since its last commit or FLUSH");
-                self.push(Step::Warning { message });
-            }
         }
         self.push(Step::Done { message: format!("{} {name} dropped", kind.name()) });
     }

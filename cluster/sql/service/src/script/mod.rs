@@ -2,6 +2,7 @@
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`audience`]: keeps the names of hidden objects out of messages
+//! - [`delivery`]: lets a sink deliver its last changes before it is dropped
 //! - [`describe`]: plans a statement without running it
 //! - [`lookup`]: answers a query by a key or an index without planning it
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
@@ -27,6 +28,7 @@ pub(crate) mod background;
 mod basis;
 pub(crate) mod conclusion;
 mod copy;
+mod delivery;
 mod describe;
 mod follow;
 mod full_disk;

@@ -1,5 +1,6 @@
 //! Plans a script under supervision, and commits its definitions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -11,6 +12,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::access::{log_ddl, may_remove_privileges};
+use super::delivery::removed_views;
 use super::full_disk::deleted_by;
 use super::transaction::Current;
 use super::transaction::definitions::defines_in_transaction;
@@ -45,6 +47,7 @@ impl Scripts {
             (JobState::Created, LISTING_DELAY, user.as_ref().map(User::name));
         let listing = || Listing { name: name.as_deref(), user, state, delay, rows_out };
         let mut left: Option<Arc<Transaction>> = None;
+        let mut delivered = BTreeSet::new();
         loop {
             let id = left.clone().or_else(|| transaction.get()).map(|open| open.id.clone());
             let planning = Box::pin(self.planner.plan_after(id.as_deref(), request, resumed));
@@ -76,6 +79,12 @@ impl Scripts {
                 let wait = self.statements.with_timeout(timeout, Box::pin(wait));
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
                 continue;
+            }
+            let removed = removed_views(&planned.steps);
+            if resumed.is_none() && !removed.is_subset(&delivered) {
+                let wait = Box::pin(self.deliver_before_removal(&removed, events));
+                Box::pin(self.statements.supervise(listing(), events, wait)).await?;
+                delivered = removed;
             }
             let (open, is_resumed) = (transaction.get(), resumed.is_some());
             if Box::pin(self.keep(request, &mut planned, open, is_resumed)).await? {
