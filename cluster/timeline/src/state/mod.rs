@@ -246,11 +246,8 @@ impl State {
             }
             Entry::View { .. } => self.schedule_view(url),
             Entry::Checkpoint { tick: Some(tick), parts, is_restless, .. } => {
-                self.schedule.complete(
-                    id,
-                    tick,
-                    Outcome { has_output: !parts.is_empty(), is_restless },
-                );
+                let outcome = Outcome { has_output: !parts.is_empty(), is_restless };
+                self.schedule.complete(id, tick, outcome);
                 self.check_inputs(id);
             }
             Entry::Checkpoint { tick: None, parts, .. } => {
@@ -266,10 +263,7 @@ impl State {
                 self.schedule.set_period(id, Duration::from_millis(period_ms));
             }
             Entry::End => self.schedule.end(id, at),
-            Entry::Succeed { predecessor, .. } => {
-                relation.may_switch_later = true;
-                self.hand_over(&predecessor, url, at);
-            }
+            Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
             Entry::History { .. } => {
                 relation.is_history_full = false;
                 self.count_subscribers(url);
@@ -292,6 +286,9 @@ impl State {
     fn hand_over(&mut self, predecessor: &str, url: &str, at: Timestamp) {
         self.successors.retain(|_, successor| successor != predecessor);
         self.note_predecessors(url);
+        if let Some(successor) = self.relations.get_mut(url) {
+            successor.may_switch_later = true;
+        }
         let id = |url| self.relations.get(url).map(|relation| relation.id);
         if let Some(successor) = id(url) {
             self.schedule.succeed(id(predecessor), successor, at);
