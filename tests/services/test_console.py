@@ -321,6 +321,7 @@ def test_writes_keys_and_a_stale_view_are_shown(rainstorm, page):
     page.goto(api.url)
     page.get_by_role("link", name="Tables").click()
     expect(rows(page, "Tables and views").locator(".badge.warn")).to_have_text("stale")
+    expect(rows(page, "Errors and warnings").first).to_contain_text("FORCE")
     picture(page, "stale")
 
     api.sql("""CREATE TABLE acc (id INT PRIMARY KEY, n INT); INSERT INTO acc VALUES (1, 1);

@@ -66,6 +66,7 @@ STATEMENTS = [
     ),
     "SHOW PRIVILEGES",
     *(f"SELECT * FROM rainstorm.{name}" for name in ("materialized_views", "jobs", "logs")),
+    "SELECT * FROM rainstorm.pipelines",
     "SELECT table_schema, table_name FROM information_schema.tables",
 ]
 ROUTES = ["session", "jobs", "members", "masters", "ring", "logs", "files", "/metrics"]

@@ -20,12 +20,13 @@ use crate::system_tables::system_tables;
 use crate::visit::visit;
 
 /// The tables about the cluster that everyone may read. The others show files and logs.
-const PUBLIC_TABLES: [&str; 8] = [
+const PUBLIC_TABLES: [&str; 9] = [
     "rainstorm.checkpoints",
     "rainstorm.jobs",
     "rainstorm.materialized_views",
     "rainstorm.metrics",
     "rainstorm.operators",
+    "rainstorm.pipelines",
     "rainstorm.sessions",
     "rainstorm.sources",
     "rainstorm.tasks",

@@ -15,6 +15,7 @@ const CRATES: &[&str] = &[
     "cluster/membership",
     "cluster/sdfs",
     "cluster/logs",
+    "cluster/pipelines",
     "cluster/testing",
     "engine/features",
     "engine/core",

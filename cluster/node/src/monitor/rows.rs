@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, Float64Array, Int64Array, MapBuilder, RecordBatch, StringArray, StringBuilder,
+    ArrayRef, Float64Array, Int64Array, ListArray, MapBuilder, RecordBatch, StringArray,
+    StringBuilder, StructArray,
 };
+use arrow::buffer::OffsetBuffer;
+use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::monitor::TaskMeasures;
-use rainstorm_sql_service::ViewStatus;
 use rainstorm_sql_service::show::members::table_of_members;
+use rainstorm_sql_service::{PipelineReport, ViewStatus};
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
@@ -71,6 +74,21 @@ impl<'a, T> Columns<'a, T> {
             maps.append(true)?;
         }
         self.columns.push((name, Arc::new(maps.finish())));
+        Ok(self)
+    }
+
+    /// Adds a column of arrays. `rows` has the elements of all items, one after the other.
+    fn arrays(
+        mut self,
+        name: &'static str,
+        length: fn(&T) -> usize,
+        rows: RecordBatch,
+    ) -> Result<Self, ArrowError> {
+        let element = Field::new_list_field(DataType::Struct(rows.schema().fields().clone()), true);
+        let offsets = OffsetBuffer::from_lengths(self.items.iter().map(length));
+        let arrays =
+            ListArray::try_new(element.into(), offsets, Arc::new(StructArray::from(rows)), None)?;
+        self.columns.push((name, Arc::new(arrays)));
         Ok(self)
     }
 
@@ -208,5 +226,22 @@ pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> R
         .text("job_id", |view| &view.job_id)
         .optional_text("error", |view| view.error.as_ref())
         .map("settings", |view| view.settings.iter().map(|(key, value)| (&**key, &**value)))?
+        .finish()
+}
+
+pub(super) fn pipelines(reports: &[PipelineReport]) -> Rows {
+    let warnings =
+        Columns::of(&reports.iter().flat_map(|report| &report.warnings).collect::<Vec<_>>())
+            .number("ts", &|(at_ms, _)| Some(*at_ms))
+            .text("message", |(_, message)| message)
+            .finish()?;
+    Columns::of(reports)
+        .text("name", |report| &report.name)
+        .text("kind", |report| report.kind)
+        .text("state", |report| report.state)
+        .optional_text("error", |report| report.error.as_ref())
+        .optional_text("last_error", |report| Some(&report.last_error.as_ref()?.1))
+        .number("last_error_at", &|report| Some(report.last_error.as_ref()?.0))
+        .arrays("warnings", |report| report.warnings.len(), warnings)?
         .finish()
 }

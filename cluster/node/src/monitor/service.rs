@@ -36,6 +36,12 @@ impl Monitor {
                     views.map_err(|error| Status::failed_precondition(error.to_string()))?;
                 rows::materialized_views(&views, self.node.clock.now_ms())
             }
+            "pipelines" => {
+                let reports = Box::pin(leader()?.pipelines()).await;
+                let reports =
+                    reports.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                rows::pipelines(&reports)
+            }
             "chunks" => self.chunk_rows(),
             "metrics" => self.metric_rows().await,
             _ => return Err(Status::not_found(format!("unknown system table '{table}'"))),

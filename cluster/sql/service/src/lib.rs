@@ -77,6 +77,8 @@ pub use self::inference::FileInference;
 pub use self::limits::{QueryLimits, Quota};
 pub use self::master::Master;
 #[doc(hidden)]
+pub use self::script::pipelines::report::PipelineReport;
+#[doc(hidden)]
 pub use self::script::sources::health::SourceHealth;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;

@@ -17,6 +17,7 @@ use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
 use crate::script::mutable::StoppedFollowers;
 use crate::script::pipelines::Pipelines;
+use crate::script::pipelines::report::PipelineReport;
 use crate::script::sources::health::SourceHealth;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
@@ -138,6 +139,15 @@ impl Master {
         self.scripts.pipelines.source_health().await
     }
 
+    /// Describes the materialized views, sinks and sources, with their errors and warnings.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    #[doc(hidden)]
+    pub async fn pipelines(&self) -> Result<Vec<PipelineReport>, Error> {
+        self.scripts.pipelines.reports().await
+    }
+
     /// Lists all nodes with their administrative states.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.coordinator.admin.members()
@@ -160,13 +170,15 @@ impl Master {
     pub async fn cancel_jobs(&self) {
         self.is_leader.cancel();
         self.coordinator.jobs.suspend_all().await;
-        // Other programs then find the rows of tables in their files. The next leader would write them
-        // too.
-        if let Some(timeline) = self.coordinator.runner.timeline().if_open() {
-            tokio::select! {
-                _ = Box::pin(timeline.flush_where(|url| !timeline.is_view(url))) => {}
-                () = self.coordinator.node.clock.sleep(FLUSH_TIMEOUT) => {}
-            }
+        let tables = async {
+            // Other programs then find the rows of tables in their files. The next leader would write
+            // them too.
+            let timeline = self.coordinator.runner.timeline().if_open()?;
+            Box::pin(timeline.flush_where(|url| !timeline.is_view(url))).await.ok()
+        };
+        tokio::select! {
+            _ = futures::future::join(tables, self.scripts.pipelines.statuses.flush()) => {}
+            () = self.coordinator.node.clock.sleep(FLUSH_TIMEOUT) => {}
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Hides the messages that may quote rows from a user who may not read those rows.
 
+use rainstorm_pipelines::source::Masking;
+
 use crate::events::{Stop, with_state};
 use crate::sql_state;
 
@@ -12,6 +14,12 @@ pub(crate) enum Quoting {
     #[default]
     Allowed,
     Hidden,
+}
+
+impl Masking for Quoting {
+    fn mask(self, cause: String) -> String {
+        self.cause(cause)
+    }
 }
 
 impl Quoting {

@@ -29,6 +29,18 @@ interface Sink extends Status {
   job: string | null;
 }
 
+/** A materialized view, a sink or a source, with its errors and warnings. */
+export interface Pipeline {
+  name: string;
+  kind: "materialized view" | "sink" | "source";
+  state: string;
+  error: string | null;
+  last_error: string | null;
+  last_error_at: string | null;
+  /** Oldest first. */
+  warnings: { ts: string; message: string }[];
+}
+
 const RELATIONS = `SELECT
     CASE schema_name WHEN 'public' THEN name ELSE schema_name || '.' || name END AS name,
     kind, connector, comment, owner, depends_on
@@ -54,6 +66,10 @@ export async function loadRelations(signal: AbortSignal): Promise<Relation[]> {
       status: { ...status, job_id: job },
     })),
   ];
+}
+
+export function loadPipelines(signal: AbortSignal): Promise<Pipeline[]> {
+  return query<Pipeline>("SELECT * FROM rainstorm.pipelines", { signal }).catch(noneIfDenied);
 }
 
 /** Returns the CREATE statement, in which the server has masked the passwords. */

@@ -7,7 +7,7 @@ const TONES: Record<string, string> = Object.fromEntries(
   Object.entries({
     good: "running watching alive active committed leader",
     bad: "failed dead down gone unreachable error",
-    warn: "suspended stale suspect reconnecting restarting restoring scheduling cancelling building rebuilding leaving warn",
+    warn: "suspended stale suspect reconnecting restarting restoring scheduling cancelling building rebuilding leaving warn warning",
   }).flatMap(([tone, states]) => states.split(" ").map((state) => [state, tone])),
 );
 

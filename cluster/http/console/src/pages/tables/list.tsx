@@ -6,6 +6,7 @@ import { duration } from "../../format";
 import { usePoll } from "../../poll";
 import { link } from "../../route";
 import { Dependencies } from "./dependencies";
+import { Messages } from "./messages";
 import { RelationLink, kindOf } from "./parts";
 
 export function TablesPage(): JSX.Element {
@@ -44,6 +45,7 @@ export function TablesPage(): JSX.Element {
           ]}
         />
       </div>
+      <Messages />
       {relations && <Dependencies relations={relations} />}
     </>
   );

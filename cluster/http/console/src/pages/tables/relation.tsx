@@ -14,6 +14,7 @@ import { useIsVisible } from "../../visible";
 import { Outcome } from "../sql/outcome";
 import { useRunner } from "../sql/run";
 import { Dependencies } from "./dependencies";
+import { Messages } from "./messages";
 import { Definition, kindOf } from "./parts";
 
 export function RelationPage({ name, session }: { name: string; session: Session }): JSX.Element {
@@ -55,6 +56,7 @@ export function RelationPage({ name, session }: { name: string; session: Session
               {relation.kind !== "sink" && <Columns name={name} />}
             </div>
           </div>
+          {relation.status && <Messages name={name} />}
           <Dependencies relations={relations} around={name} />
         </>
       )}

@@ -1,6 +1,13 @@
 //! The views, sinks and sources of one leader, which are together called *pipelines*.
 //!
-//! [`views`](super::views) runs the views and sinks, and [`sources`](super::sources) the sources.
+//! [`views`](super::views) runs the views and sinks, and [`sources`](super::sources) the sources. Both drive
+//! the state machines of `rainstorm-pipelines`.
+//!
+//! - `statuses`: stores the errors and warnings of pipelines
+//! - `report`: the rows of `rainstorm.pipelines`
+
+pub(crate) mod report;
+mod statuses;
 
 use std::sync::{Arc, Weak};
 
@@ -11,6 +18,7 @@ use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_timeline::Timeline;
 use tokio_util::sync::CancellationToken;
 
+use self::statuses::Statuses;
 use super::Scripts;
 use super::resume::resume;
 use super::sources::Sources;
@@ -25,6 +33,7 @@ pub(crate) struct Pipelines {
     pub(super) runner: JobRunner,
     pub(crate) views: Views,
     pub(crate) sources: Sources,
+    pub(crate) statuses: Statuses,
     /// Cancelled when the master stops leading.
     pub(crate) stopped: CancellationToken,
     /// The job of a view is a submitted script. `Scripts` owns this value.
@@ -46,6 +55,7 @@ impl Pipelines {
             runner: runner.clone(),
             views: Views::default(),
             sources: Sources::default(),
+            statuses: Statuses::new(node),
             stopped: CancellationToken::new(),
             scripts: Weak::clone(scripts),
         })
@@ -54,6 +64,12 @@ impl Pipelines {
     /// Runs a task until the master stops leading.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.stopped.clone().run_until_cancelled_owned(task));
+    }
+
+    /// Stores the errors and warnings of the pipelines, from now on.
+    pub(super) fn maintain_statuses(self: &Arc<Self>) {
+        let pipelines = Arc::clone(self);
+        self.spawn(async move { pipelines.statuses.maintain(&pipelines.planner.catalog).await });
     }
 
     pub(super) async fn timeline(&self) -> Result<Arc<Timeline>> {

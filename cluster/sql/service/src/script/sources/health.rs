@@ -5,7 +5,9 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Result;
 
-use super::status::{SourceFault, described};
+use super::SourceFault;
+use super::messages::faults_of_tables;
+use super::status::described;
 use crate::script::pipelines::Pipelines;
 
 /// The state of a shared source.
@@ -16,6 +18,8 @@ pub struct SourceHealth {
     pub name: String,
     /// The worst state of the source and its tables.
     pub state: &'static str,
+    /// Why the source, or else one of its tables, does not follow the log.
+    pub(in crate::script) error: Option<String>,
     /// The time up to which it has read all commits of its database, if that is known.
     pub complete_until_ms: Option<TimestampMs>,
 }
@@ -29,16 +33,25 @@ impl Pipelines {
     /// Describes all shared sources.
     pub(crate) async fn source_health(&self) -> Result<Vec<SourceHealth>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        Ok(catalog.tables().filter_map(|table| self.health_of(table, catalog)).collect())
+        let mut sources = Vec::new();
+        for table in catalog.tables().collect::<Vec<_>>() {
+            sources.extend(self.health_of(table, catalog).await);
+        }
+        Ok(sources)
     }
 
     /// Returns `None` unless a table has the definition of a source.
-    fn health_of(&self, own: &TableDefinition, catalog: &Catalog) -> Option<SourceHealth> {
+    pub(in crate::script) async fn health_of(
+        &self,
+        own: &TableDefinition,
+        catalog: &Catalog,
+    ) -> Option<SourceHealth> {
         let id = own.shared_source()?.id;
         let source = lock(&self.sources.0).get(&id).cloned();
-        let status = source.as_ref().map(|source| source.status.borrow().clone());
-        let status = status.unwrap_or_default();
-        let mut states = vec![described(status.fault.clone()).0];
+        let status = self.source_status(own, &id, catalog).await;
+        let (state, error, _) = described(status.connection.fault());
+        let error = error.or_else(|| faults_of_tables(&id, &status, catalog).next());
+        let mut states = vec![state];
         for table in catalog.tables_of_source(&id) {
             let Some((served, mirror)) = table.generation().zip(table.mirror()) else { continue };
             let copying = (served.number != mirror.newest).then_some(SourceFault::Copying(0, None));
@@ -52,6 +65,6 @@ impl Pipelines {
         };
         let read_ms = source.and_then(|source| *lock(&source.complete_until));
         let name = catalog.name_of_source(own).to_owned();
-        Some(SourceHealth { name, state, complete_until_ms: read_ms.or_else(stored_ms) })
+        Some(SourceHealth { name, state, error, complete_until_ms: read_ms.or_else(stored_ms) })
     }
 }

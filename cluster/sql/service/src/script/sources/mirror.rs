@@ -12,22 +12,20 @@ use rainstorm_catalog::{GenerationId, SharedSource, TableDefinition};
 use rainstorm_core::connector::LeaseStore;
 use rainstorm_core::connector::upstream::{HasHistory, Log, LogEvent, Revision, Upstream};
 use rainstorm_core::{Error, ErrorKind, JobId, Result};
+use rainstorm_pipelines::source::{ConnectionEvent, Key};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::changes::TableEvent;
 use super::generation::Copied;
-use super::status::{Key, Source, SourceFault, Status};
+use super::status::{Source, Status};
 use super::tables::Tables;
 use super::transactions::Transactions;
 use crate::inference::upstream_of;
 use crate::script::pipelines::Pipelines;
 
 const FORMAT: Format = Format::new("source position", 1);
-/// The pauses before the database is asked again, after a transient error and after any other.
-const WAITING_PAUSE: Duration = Duration::from_millis(500);
-const FAILED_PAUSE: Duration = Duration::from_secs(10);
 /// How often a position without changes is stored, so that the database can discard its log.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the status is published and replaced generations are looked at.
@@ -37,8 +35,6 @@ const COMMIT_ROWS: usize = 50_000;
 /// How much memory the changes of one transaction may take. The table with most of them is then copied
 /// again instead.
 const TRANSACTION_MIB: usize = 128;
-/// How many tables are copied at a time.
-const COPIES_MAX: usize = 4;
 
 const DETACHED: &str = "the restore of a backup has stopped it, because the original cluster may still \
     use its replication slot; ALTER SOURCE … SET with any of its options resumes it";
@@ -64,18 +60,17 @@ pub(super) async fn run(pipelines: Arc<Pipelines>, source: Arc<Source>) {
             Err(error) => error,
         };
         let cause = [vec![error.to_string()], error.causes()].concat().join(": ");
-        let (fault, pause) = match error.kind() {
-            ErrorKind::Retry | ErrorKind::Unavailable => {
-                (SourceFault::Waiting(cause), WAITING_PAUSE)
-            }
-            _ => (SourceFault::Failed(cause), FAILED_PAUSE),
+        let event = match error.kind() {
+            ErrorKind::Retry | ErrorKind::Unavailable => ConnectionEvent::Interrupted(cause),
+            _ => ConnectionEvent::Failed(cause),
         };
-        if source.status.borrow().fault.as_ref() != Some(&fault) {
-            tracing::warn!(source = source.id, %error, "a source cannot read its database; retrying");
-        }
-        source
-            .status
-            .send_modify(|status| (status.definition, status.fault) = (definition, Some(fault)));
+        source.status.send_modify(|status| {
+            status.definition = definition;
+            if status.connection.handle(event) {
+                tracing::warn!(source = source.id, %error, "a source cannot read its database; retrying");
+            }
+        });
+        let pause = source.status.borrow().connection.pause();
         tokio::select! {
             () = pipelines.node.clock.sleep(pause) => {}
             _ = changes.changed() => {}
@@ -237,7 +232,7 @@ impl OpenTransaction {
 impl Mirror {
     /// Follows the log until an error.
     async fn follow(&mut self) -> Result<()> {
-        self.report(None, false);
+        self.report(None);
         self.begin().await?;
         loop {
             self.tables.reconcile().await?;
@@ -279,10 +274,7 @@ impl Mirror {
         if let Some(stored) = stored.filter(|stored| stored.restarts == self.record.restarts) {
             (self.position, self.stored) = (stored.log.clone(), stored.log);
         } else {
-            self.report(
-                Some("it waits for the open transactions of the database".to_owned()),
-                true,
-            );
+            self.report(Some(ConnectionEvent::PositionRequested));
             self.position = self.upstream.begin().await?;
             self.tables.stop_all("its source has begun again");
             self.stored_at = Instant::MIN;
@@ -299,7 +291,7 @@ impl Mirror {
             (self.pipelines.planner.catalog.changes(), Instant::MIN);
         changes.mark_changed();
         loop {
-            self.request_copies();
+            self.tables.request_copies(&mut self.copies);
             let (mut is_due, was_connected) = (false, self.is_connected);
             tokio::select! {
                 event = log.next() => {
@@ -324,9 +316,8 @@ impl Mirror {
             log.confirm(&self.stored);
             let is_outdated = is_due && self.tables.reconcile().await?;
             if is_due || self.is_connected != was_connected || clock.instant() >= next_report {
-                let obstacle = log.obstacle();
-                let is_known = self.is_connected || obstacle.is_some();
-                self.report(obstacle, is_known);
+                let interrupted = log.obstacle().map(ConnectionEvent::Interrupted);
+                self.report(interrupted.or(self.is_connected.then_some(ConnectionEvent::LogRead)));
                 next_report = clock.instant() + REPORT_INTERVAL;
             }
             if is_outdated || self.tables.followed_keys().ne(keys.iter().copied()) {
@@ -390,22 +381,6 @@ impl Mirror {
         }
     }
 
-    fn request_copies(&mut self) {
-        let generations = &mut self.tables.generations;
-        let mut free =
-            COPIES_MAX.saturating_sub(generations.values().filter(|it| it.is_reading()).count());
-        for (key, generation) in generations {
-            let (key, is_new) = (*key, !generation.is_reading());
-            let may_read = (!is_new || free > 0) && !self.tables.paused.contains_key(&key);
-            let request = may_read
-                .then(|| generation.request(&self.upstream, &self.pipelines.node.connectors));
-            if let Some(request) = request.flatten() {
-                free -= usize::from(is_new);
-                generation.note_task(self.copies.spawn(async move { (key, request.await) }));
-            }
-        }
-    }
-
     /// Stops a generation before a transaction that is too large, and asks for a copy that has it.
     async fn copy_instead(&mut self, key: Key) -> Result<()> {
         self.commit().await?;
@@ -455,18 +430,18 @@ impl Mirror {
         Ok(has_news)
     }
 
-    /// Publishes the status. Unless it `is_connected`, an earlier fault stays.
-    fn report(&self, obstacle: Option<String>, is_connected: bool) {
+    /// Publishes the status. Without an event of the connection, an earlier fault stays.
+    fn report(&self, event: Option<ConnectionEvent>) {
         self.source.status.send_if_modified(|status| {
             let mut next = Status { tables: self.tables.progress(), ..status.clone() };
-            if is_connected {
+            if let Some(event) = event {
                 // The catalog may already have options that this connection was not made with.
                 let is_own = |it: &&SharedSource| {
                     (&it.options, it.restarts) == (&self.record.options, self.record.restarts)
                 };
                 let definition = self.tables.definition().filter(is_own);
                 next.definition = Some(definition.unwrap_or(&self.record).clone());
-                next.fault = obstacle.map(SourceFault::Waiting);
+                next.connection.handle(event);
             }
             std::mem::replace(status, next.clone()) != next
         });

@@ -10,11 +10,13 @@
 //! - `changes`: turns what the log says about a table into changes of whole rows
 //! - `transactions`: keeps the transactions of one commit apart, for histories
 //! - `health`: the state and the lag of each source, for the metrics
+//! - `messages`: collects the errors and warnings that are stored
 //! - `status`: what the leader knows of each source
 
 mod changes;
 mod generation;
 pub(crate) mod health;
+mod messages;
 mod mirror;
 pub(super) mod status;
 mod steps;
@@ -28,9 +30,10 @@ use std::time::Duration;
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{GenerationId, Namespace};
 use rainstorm_core::Result;
+pub(crate) use rainstorm_pipelines::source::Fault as SourceFault;
 
 use self::status::Source;
-pub(crate) use self::status::{SourceFault, Sources};
+pub(crate) use self::status::Sources;
 use super::pipelines::Pipelines;
 use crate::own_thread::on_new_thread;
 use crate::session::catalog::Snapshot;
@@ -43,6 +46,7 @@ impl Pipelines {
     fn mirror(self: &Arc<Self>, id: &str) -> Arc<Source> {
         let start = || {
             let (pipelines, source) = (Arc::clone(self), Arc::new(Source::new(id)));
+            self.watch_source(&source);
             let shared = Arc::clone(&source);
             // It encodes rows, which must not delay the threads that serve Raft and RPC.
             let run = async move {

@@ -1,7 +1,6 @@
 //! What the leader knows of each shared source, for statements and for SHOW SOURCES.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
@@ -10,10 +9,12 @@ use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{SharedSource, TableDefinition};
 use rainstorm_core::{Error, Result};
+use rainstorm_pipelines::source::Connection;
+pub(super) use rainstorm_pipelines::source::{Key, Progress};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::quoting::Quoting;
+use super::SourceFault;
 use crate::script::pipelines::Pipelines;
 
 /// The sources that have a mirror, by their ids.
@@ -30,9 +31,6 @@ pub(super) struct Source {
     pub(super) complete_until: Mutex<Option<TimestampMs>>,
 }
 
-/// The number of a table, and that of one of its generations.
-pub(super) type Key = (u64, u64);
-
 /// The last report of a mirror.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Status {
@@ -40,65 +38,8 @@ pub(super) struct Status {
     pub(super) definition: Option<SharedSource>,
     /// Whether the database keeps its log for it.
     pub(super) has_begun: bool,
-    pub(super) fault: Option<SourceFault>,
+    pub(super) connection: Connection,
     pub(super) tables: BTreeMap<Key, Progress>,
-}
-
-/// How far a generation has come.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Progress {
-    /// The rows that have been copied, and the database's estimate of all.
-    Copying(u64, Option<u64>),
-    /// Its subscription or its copy is requested again, after this transient error.
-    Waiting(String),
-    Consistent,
-    Stopped(String),
-}
-
-/// Why a table of a source is not kept current. Its text completes "the table …".
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SourceFault {
-    /// It has no consistent copy yet.
-    Copying(u64, Option<u64>),
-    /// The database does not answer, and is asked again.
-    Waiting(String),
-    /// The source cannot continue.
-    Failed(String),
-    /// The table cannot continue.
-    Stopped(String),
-}
-
-impl SourceFault {
-    /// Returns the fault with its cause as it may be shown.
-    pub(crate) fn shown(self, quoting: Quoting) -> Self {
-        match self {
-            Self::Copying(..) => self,
-            Self::Waiting(cause) => Self::Waiting(quoting.cause(cause)),
-            Self::Failed(cause) => Self::Failed(quoting.cause(cause)),
-            Self::Stopped(cause) => Self::Stopped(quoting.cause(cause)),
-        }
-    }
-}
-
-impl fmt::Display for SourceFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Copying(rows, Some(all)) => {
-                write!(f, "is being copied ({rows} of about {all} rows)")
-            }
-            Self::Copying(rows, None) => write!(f, "is being copied ({rows} rows)"),
-            Self::Waiting(cause) => write!(f, "is waiting for its database: {cause}"),
-            Self::Failed(cause) => {
-                write!(
-                    f,
-                    "is not followed: {cause}; if the log is lost, ALTER SOURCE … REFRESH copies all tables again"
-                )
-            }
-            Self::Stopped(cause) => {
-                write!(f, "has stopped: {cause}; ALTER SOURCE … REFRESH TABLE copies it again")
-            }
-        }
-    }
 }
 
 impl Source {
@@ -115,21 +56,12 @@ impl Source {
 impl Status {
     /// Returns why a generation is not consistent and current, if it is not.
     pub(super) fn fault_of(&self, key: Key) -> Option<SourceFault> {
-        match self.tables.get(&key) {
-            Some(Progress::Stopped(cause)) => Some(SourceFault::Stopped(cause.clone())),
-            Some(Progress::Copying(rows, all)) => {
-                self.fault.clone().or(Some(SourceFault::Copying(*rows, *all)))
-            }
-            Some(Progress::Waiting(cause)) => {
-                self.fault.clone().or_else(|| Some(SourceFault::Waiting(cause.clone())))
-            }
-            Some(Progress::Consistent) | None => self.fault.clone(),
-        }
+        self.connection.fault_of(self.tables.get(&key))
     }
 }
 
 impl Sources {
-    fn status<T>(&self, id: &str, read: impl FnOnce(&Status) -> T) -> Option<T> {
+    pub(super) fn status<T>(&self, id: &str, read: impl FnOnce(&Status) -> T) -> Option<T> {
         let source = lock(&self.0).get(id).cloned()?;
         Some(read(&source.status.borrow()))
     }
@@ -163,10 +95,10 @@ impl Pipelines {
     pub(in crate::script) async fn source_rows(&self) -> Result<RecordBatch> {
         let (catalog, mut rows) =
             (&self.planner.catalog.snapshot().await?.catalog, Vec::<Row>::new());
-        for own in catalog.tables() {
+        for own in catalog.tables().collect::<Vec<_>>() {
             let Some(source) = own.shared_source() else { continue };
             let (name, first) = (Some(catalog.name_of_source(own).to_owned()), rows.len());
-            let status = self.sources.status(&source.id, Status::clone).unwrap_or_default();
+            let status = self.source_status(own, &source.id, catalog).await;
             for table in catalog.tables_of_source(&source.id) {
                 let Some((id, mirror)) = table.generation().zip(table.mirror()) else { continue };
                 let is_copying =
@@ -183,7 +115,7 @@ impl Pipelines {
                 ));
             }
             if rows.len() == first {
-                let (state, error, numbers) = described(status.fault);
+                let (state, error, numbers) = described(status.connection.fault());
                 rows.push(([name, None, None, Some(state.to_owned()), error], numbers));
             }
         }

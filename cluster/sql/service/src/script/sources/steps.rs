@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use rainstorm_catalog::Catalog;
 use rainstorm_core::{Error, Result};
+use rainstorm_pipelines::source::Key;
 use rainstorm_proto::client::execute_event::Event;
 
-use super::status::{Key, SourceFault, Status};
+use super::SourceFault;
+use super::status::Status;
 use crate::events::{Events, Stop, send};
 use crate::script::ScriptRun;
 use crate::script::notices::Notices;
@@ -75,7 +77,7 @@ fn pending(catalog: &Catalog, id: &str, awaited: &[Key], status: &Status) -> Res
     let gone = || Error::Invalid("the source has been dropped".to_owned());
     let own = catalog.source_with_id(id).ok_or_else(gone)?;
     let (name, definition) = (catalog.name_of_source(own), own.shared_source());
-    match &status.fault {
+    match status.connection.fault() {
         _ if status.definition != definition => return Ok(Pending::Something(None)),
         Some(SourceFault::Failed(cause)) => {
             return Err(Error::Invalid(format!(

@@ -1,4 +1,6 @@
 //! Adds, serves and removes the generations of a source's tables, as the catalog and the log ask for.
+//!
+//! The machine [`source::Tables`] decides. This driver gathers the facts, and performs the effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, ready};
@@ -7,23 +9,20 @@ use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use rainstorm_base::sync::lock;
-use rainstorm_base::time::Instant;
 use rainstorm_catalog::{Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition};
 use rainstorm_core::connector::upstream::{RemoteName, Revision, Subscription, Upstream};
 use rainstorm_core::{Error, ErrorKind, Result};
+use rainstorm_pipelines::source::{self, Answer, Effect, Facts, Key, Progress, StoredGeneration};
 use rainstorm_planner::Planner;
 use rainstorm_timeline::Timeline;
 use tokio::task::{Id, JoinSet};
 
 use super::generation::{Copied, Generation};
 use super::mirror::delete;
-use super::status::{Key, Progress};
 use crate::script::pipelines::Pipelines;
 use crate::script::views::hand_over;
 
-/// How long the files of a replaced generation stay for running queries.
-const GRACE_PERIOD: Duration = Duration::from_mins(10);
-/// The pause before a subscription or a range is requested again after a transient error.
+/// The pause before a subscription is ended again after a transient error.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A table of the catalog that belongs to the source.
@@ -31,6 +30,17 @@ struct Wanted {
     table: Arc<TableDefinition>,
     served: u64,
     mirror: Mirror,
+}
+
+impl Wanted {
+    fn described(&self) -> source::Wanted<RemoteName> {
+        source::Wanted {
+            served: self.served,
+            newest: self.mirror.newest,
+            remote: self.mirror.remote.clone(),
+            columns: self.table.columns.len(),
+        }
+    }
 }
 
 /// The generations of one source.
@@ -43,24 +53,12 @@ pub(super) struct Tables {
     definition: Option<SharedSource>,
     /// The served and the newest generation of each table.
     pub(super) generations: BTreeMap<Key, Generation>,
-    /// The generations to which the database has refused a subscription, with the cause.
-    refused: BTreeMap<Key, String>,
-    /// The generations that wait after a transient error, until this time.
-    pub(super) paused: BTreeMap<Key, Instant>,
-    /// The last transient error of each generation that has not succeeded since.
-    delayed: BTreeMap<Key, String>,
-    /// At most one task, which subscribes to the `requested` tables, and what it has returned.
+    machine: source::Tables<RemoteName>,
+    /// At most one task, which subscribes to tables, and what it has returned.
     subscribing: JoinSet<Vec<(Key, Result<Subscription>)>>,
-    requested: BTreeSet<RemoteName>,
     subscribed: Vec<(Key, Result<Subscription>)>,
-    /// At most one task, which returns those of the `leaving` tables that it has unsubscribed. It does
-    /// not wait for `subscribing`, because a published table may block the database's writers.
+    /// At most one task, which returns the tables that it has unsubscribed.
     unsubscribing: JoinSet<Vec<RemoteName>>,
-    leaving: Vec<RemoteName>,
-    /// The tables of the database that may have a subscription there.
-    published: BTreeSet<RemoteName>,
-    /// Since when each replaced generation has been kept for its readers.
-    replaced: BTreeMap<Key, Instant>,
 }
 
 fn is_transient(error: &Error) -> bool {
@@ -95,9 +93,8 @@ impl Tables {
             let (key, table) = ((id.table, id.number), wanted.get(&id.table));
             let name = table.map_or("", |it| &it.table.name);
             let Some(generation) = Generation::stored(name, id, timeline)? else { continue };
-            // An earlier leader may have ended before it unsubscribed a removed table.
             published.insert(generation.subscription().name.clone());
-            if table.is_some_and(|it| [it.served, it.mirror.newest].contains(&key.1)) {
+            if table.is_some_and(|table| table.described().needs(key.1)) {
                 generations.insert(key, generation);
             }
         }
@@ -107,17 +104,11 @@ impl Tables {
             upstream: Arc::clone(upstream),
             source: source.to_owned(),
             definition: None,
-            published,
             generations,
-            refused: BTreeMap::new(),
-            paused: BTreeMap::new(),
-            delayed: BTreeMap::new(),
+            machine: source::Tables::new(published),
             subscribing: JoinSet::new(),
-            requested: BTreeSet::new(),
-            unsubscribing: JoinSet::new(),
-            leaving: Vec::new(),
             subscribed: Vec::new(),
-            replaced: BTreeMap::new(),
+            unsubscribing: JoinSet::new(),
         })
     }
 
@@ -139,18 +130,13 @@ impl Tables {
     }
 
     pub(super) fn progress(&self) -> BTreeMap<Key, Progress> {
-        let refused =
-            self.refused.iter().map(|(key, cause)| (*key, Progress::Stopped(cause.clone())));
-        let delayed = (self.delayed.iter())
-            .filter(|(key, _)| !self.generations.get(key).is_some_and(Generation::is_stopped))
-            .map(|(key, cause)| (*key, Progress::Waiting(cause.clone())));
-        let own = self.generations.iter().map(|(key, it)| (*key, it.progress()));
-        own.chain(delayed).chain(refused).collect()
+        let own = self.generations.iter().map(|(key, generation)| (*key, generation.progress()));
+        self.machine.progress(own.collect())
     }
 
     /// Returns whether something becomes due as time passes.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.paused.is_empty() || !self.replaced.is_empty()
+        self.machine.is_waiting()
     }
 
     pub(super) fn stop_all(&mut self, cause: &str) {
@@ -162,20 +148,28 @@ impl Tables {
         tokio::select! {
             Some(answers) = self.subscribing.join_next() => {
                 self.subscribed.extend(answers.unwrap_or_default());
-                self.requested.clear();
+                self.machine.subscriptions_answered();
             }
             Some(ended) = self.unsubscribing.join_next() => {
-                let ended = ended.unwrap_or_default();
-                self.published.retain(|table| !ended.contains(table));
-                self.leaving.clear();
+                self.machine.unsubscribed(&ended.unwrap_or_default());
             }
             else => pending().await,
         }
     }
 
-    fn delay(&mut self, key: Key, error: &Error) {
-        self.paused.insert(key, self.pipelines.node.clock.instant() + RETRY_PAUSE);
-        self.delayed.insert(key, error.to_string());
+    /// Starts a task for each range that may be read now.
+    pub(super) fn request_copies(&mut self, copies: &mut JoinSet<(Key, Result<Copied>)>) {
+        let mut under_way = self.generations.values().filter(|copy| copy.is_reading()).count();
+        for (&key, generation) in &mut self.generations {
+            let is_under_way = generation.is_reading();
+            if self.machine.may_copy(key, is_under_way, under_way)
+                && let Some(request) =
+                    generation.request(&self.upstream, &self.pipelines.node.connectors)
+            {
+                under_way += usize::from(!is_under_way);
+                generation.note_task(copies.spawn(async move { (key, request.await) }));
+            }
+        }
     }
 
     /// Takes the result of a task that has read a range.
@@ -183,15 +177,16 @@ impl Tables {
         let Some(generation) = self.generations.get_mut(&key).filter(|it| it.awaits(task)) else {
             return;
         };
-        self.delayed.remove(&key);
+        let mut answer = Answer::Settled;
         match copied {
             Ok(copied) => generation.receive(copied),
             Err(error) if is_transient(&error) => {
                 generation.interrupt();
-                self.delay(key, &error);
+                answer = Answer::Delayed(error.to_string());
             }
             Err(error) => generation.stop(error.to_string()),
         }
+        self.machine.answered(key, answer, self.pipelines.node.clock.instant());
     }
 
     /// Acts on a change of a table's definition in the database.
@@ -230,24 +225,12 @@ impl Tables {
     pub(super) async fn reconcile(&mut self) -> Result<bool> {
         self.serve().await?;
         let catalog = &self.pipelines.planner.catalog.snapshot().await?.catalog;
-        let (wanted, now) = (wanted_in(catalog, &self.source), self.pipelines.node.clock.instant());
+        let wanted = wanted_in(catalog, &self.source);
         self.definition = catalog.source_with_id(&self.source).and_then(|own| own.shared_source());
-        let is_wanted = |(table, number): &Key| {
-            wanted.get(table).is_some_and(|it| [it.served, it.mirror.newest].contains(number))
-        };
-        for (key, subscription) in std::mem::take(&mut self.subscribed) {
-            let Some(Wanted { table, .. }) = wanted.get(&key.0) else { continue };
-            self.delayed.remove(&key);
-            match subscription.and_then(|it| Generation::new(&table.name, self.id(key), it)) {
-                Ok(generation) => drop(self.generations.insert(key, generation)),
-                Err(error) if is_transient(&error) => self.delay(key, &error),
-                Err(error) => drop(self.refused.insert(key, error.to_string())),
-            }
-        }
-        self.generations.retain(|key, _| is_wanted(key));
-        self.refused.retain(|key, _| is_wanted(key));
-        self.delayed.retain(|key, _| is_wanted(key));
-        self.paused.retain(|_, until| *until > now);
+        self.take_subscriptions(&wanted);
+        self.generations.retain(|(table, number), _| {
+            wanted.get(table).is_some_and(|table| table.described().needs(*number))
+        });
         let mut has_changed = false;
         for (key, generation) in &mut self.generations {
             has_changed |= generation.set_superseded(key.1 < wanted[&key.0].mirror.newest);
@@ -255,52 +238,54 @@ impl Tables {
         for Wanted { table, .. } in wanted.values() {
             hand_over(&self.timeline, table).await?;
         }
-        // The stored generations tell the next leader what is left to unsubscribe.
-        if self.unsubscribe(&wanted) && self.definition.is_some() {
-            self.delete_unwanted(&is_wanted, now).await?;
-        }
-        self.subscribe(&wanted, catalog).await.map(|()| has_changed)
-    }
-
-    /// Deletes the generations that the catalog no longer names, once nobody reads them.
-    async fn delete_unwanted(
-        &mut self,
-        is_wanted: &(impl Fn(&Key) -> bool + Sync),
-        now: Instant,
-    ) -> Result<()> {
-        for id in stored_generations(&self.timeline, &self.source) {
-            let (key, url) = ((id.table, id.number), id.url());
-            let is_read = self.timeline.is_replaced(&url)
-                && (now < *self.replaced.entry(key).or_insert(now) + GRACE_PERIOD
-                    || self.timeline.is_still_read(&url));
-            if !is_wanted(&key) && !is_read {
-                delete(&self.pipelines, &self.timeline, &id).await?;
-                self.replaced.remove(&key);
+        let facts = self.facts(&wanted);
+        for effect in self.machine.reconcile(&facts, self.pipelines.node.clock.instant()) {
+            match effect {
+                Effect::Unsubscribe(tables) => self.unsubscribe(tables),
+                Effect::Delete(key) => {
+                    delete(&self.pipelines, &self.timeline, &self.id(key)).await?;
+                }
+                Effect::Subscribe(tables) => self.subscribe(tables, &wanted, catalog).await?,
             }
         }
-        Ok(())
+        Ok(has_changed)
     }
 
-    /// Returns whether a generation of the catalog has yet to get its subscription.
-    fn is_missing(&self, key: Key) -> bool {
-        !self.generations.contains_key(&key) && !self.refused.contains_key(&key)
-    }
-
-    /// Ends the subscriptions that nothing needs, unless that is under way. Returns whether there are none.
-    fn unsubscribe(&mut self, wanted: &BTreeMap<u64, Wanted>) -> bool {
-        let followed = self.followed_keys().map(|key| &self.generations[&key].subscription().name);
-        let missing =
-            wanted.iter().filter(|(table, it)| self.is_missing((**table, it.mirror.newest)));
-        let needed: BTreeSet<_> =
-            followed.chain(missing.map(|(_, it)| &it.mirror.remote)).collect();
-        let mut needless: Vec<_> =
-            self.published.iter().filter(|table| !needed.contains(table)).cloned().collect();
-        let is_done = needless.is_empty();
-        needless.retain(|table| !self.requested.contains(table));
-        if needless.is_empty() || !self.unsubscribing.is_empty() {
-            return is_done;
+    /// Makes a generation of each subscription that the database has granted.
+    fn take_subscriptions(&mut self, wanted: &BTreeMap<u64, Wanted>) {
+        for (key, subscription) in std::mem::take(&mut self.subscribed) {
+            let Some(Wanted { table, .. }) = wanted.get(&key.0) else { continue };
+            let create = |subscription| Generation::new(&table.name, self.id(key), subscription);
+            let answer = match subscription.and_then(create) {
+                Ok(generation) => {
+                    self.generations.insert(key, generation);
+                    Answer::Settled
+                }
+                Err(error) if is_transient(&error) => Answer::Delayed(error.to_string()),
+                Err(error) => Answer::Refused(error.to_string()),
+            };
+            self.machine.answered(key, answer, self.pipelines.node.clock.instant());
         }
-        self.leaving.clone_from(&needless);
+    }
+
+    fn facts(&self, wanted: &BTreeMap<u64, Wanted>) -> Facts<RemoteName> {
+        let subscribed = self.generations.iter().map(|(key, generation)| {
+            (*key, (generation.progress().stage(), generation.subscription().name.clone()))
+        });
+        let stored = stored_generations(&self.timeline, &self.source).into_iter().map(|id| {
+            let is_replaced = self.timeline.is_replaced(&id.url());
+            let is_still_read = is_replaced && self.timeline.is_still_read(&id.url());
+            StoredGeneration { key: (id.table, id.number), is_replaced, is_still_read }
+        });
+        Facts {
+            is_defined: self.definition.is_some(),
+            wanted: wanted.iter().map(|(number, table)| (*number, table.described())).collect(),
+            subscribed: subscribed.collect(),
+            stored: stored.collect(),
+        }
+    }
+
+    fn unsubscribe(&mut self, needless: Vec<RemoteName>) {
         let (upstream, clock) =
             (Arc::clone(&self.upstream), Arc::clone(&self.pipelines.node.clock));
         self.unsubscribing.spawn(async move {
@@ -320,36 +305,24 @@ impl Tables {
             }
             ended
         });
-        false
     }
 
-    /// Requests the missing subscriptions, unless that is under way.
-    async fn subscribe(&mut self, wanted: &BTreeMap<u64, Wanted>, catalog: &Catalog) -> Result<()> {
-        if !self.subscribing.is_empty() {
-            return Ok(());
-        }
+    async fn subscribe(
+        &mut self,
+        tables: Vec<(Key, RemoteName)>,
+        wanted: &BTreeMap<u64, Wanted>,
+        catalog: &Catalog,
+    ) -> Result<()> {
         let mut requests = Vec::new();
-        for (number, Wanted { table, mirror, .. }) in wanted {
-            let key = (*number, mirror.newest);
-            if !self.is_missing(key)
-                || self.paused.contains_key(&key)
-                || self.leaving.contains(&mirror.remote)
-            {
-                continue;
-            }
-            let (catalog, table) = (catalog.clone(), Arc::clone(table));
+        for (key, remote) in tables {
+            let (catalog, table) = (catalog.clone(), Arc::clone(&wanted[&key.0].table));
             let kept = self
                 .pipelines
                 .planner
                 .call(move |planner| columns_in_use(planner, &catalog, &table))
                 .await?;
-            requests.push((key, mirror.remote.clone(), kept));
+            requests.push((key, remote, kept));
         }
-        if requests.is_empty() {
-            return Ok(());
-        }
-        self.requested = requests.iter().map(|(_, table, _)| table.clone()).collect();
-        self.published.extend(self.requested.iter().cloned());
         let upstream = Arc::clone(&self.upstream);
         self.subscribing.spawn(async move {
             let mut answers = Vec::new();
@@ -411,11 +384,9 @@ fn due_version(
     wanted: &Wanted,
     consistent: &BTreeMap<Key, TableDefinition>,
 ) -> Option<(Key, Result<TableDefinition, String>)> {
-    let keys = [wanted.mirror.newest, wanted.served].map(|number| (table, number));
-    let (key, version) = keys.into_iter().find_map(|key| Some((key, consistent.get(&key)?)))?;
-    if key.1 == wanted.served && version.columns.len() == wanted.table.columns.len() {
-        return None;
-    }
+    let columns_of = |number| Some(consistent.get(&(table, number))?.columns.len());
+    let key = (table, wanted.described().due_generation(columns_of)?);
+    let version = consistent.get(&key)?;
     let mut version = TableDefinition { name: wanted.table.name.clone(), ..version.clone() };
     version.set_mirror(&wanted.mirror);
     version.succeed(&wanted.table);

@@ -9,7 +9,7 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{Materialization, Namespace, TableDefinition};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
-use rainstorm_timeline::Timestamp;
+use rainstorm_pipelines::build::State;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -44,7 +44,8 @@ pub(super) struct Build {
     pub(super) name: String,
     /// The URL of that directory, by which the timeline knows it.
     pub(super) url: String,
-    pub(super) report: watch::Sender<Report>,
+    /// The state that its reconciler has published last.
+    pub(super) state: watch::Sender<State>,
     /// The last job that this leader has started for it.
     pub(super) job: watch::Sender<Option<Arc<Job>>>,
     /// Makes its reconciler take another step.
@@ -58,6 +59,8 @@ pub(super) struct Build {
 pub(super) struct Notes {
     /// The definitions of its view and of its inputs, as its reconciler last saw them.
     seen: Vec<Arc<TableDefinition>>,
+    /// The id of its view in the catalog, while it is the newest build.
+    pub(super) object: Option<u64>,
     /// How current an earlier job has left its rows.
     freshness: Freshness,
     /// The time of its last checkpoint, if no job has taken one under this leader.
@@ -68,33 +71,6 @@ pub(super) struct Notes {
     pub(super) retried_error: Option<String>,
     /// Whether a statement waits for it to recover from a failure.
     pub(super) is_awaited: bool,
-}
-
-/// The state in which a reconciler last left its job.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) enum Report {
-    /// The job is starting or running.
-    #[default]
-    Active,
-    Suspended,
-    /// The job has finished.
-    Complete,
-    /// The job is started again after a pause. The report stays until it has taken a checkpoint.
-    Failed(Failed),
-    /// The build cannot continue, and a new one would lose rows. It waits for a forced REFRESH.
-    Stale(String),
-    /// The job of a sink is stopped, for as long as its owner may not read its input.
-    Forbidden(String),
-}
-
-/// The last failure of a build.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Failed {
-    pub(super) error: String,
-    /// Only a later change of its managed inputs may have removed the cause.
-    pub(super) at: Timestamp,
-    /// The number of its last checkpoint on the timeline, or 0.
-    pub(super) checkpoint: u64,
 }
 
 /// What the catalog says about a build.
@@ -211,12 +187,17 @@ impl Index {
         let (id, catalog) = (view_id(&build.name), &self.snapshot.catalog);
         let view = self.by_id.get(id).and_then(|view| Some((view, view.materialization()?)));
         let Some((view, record)) = view else {
-            lock(&build.notes).seen.clear();
+            let mut notes = lock(&build.notes);
+            notes.seen.clear();
+            notes.object = None;
             return if self.snapshot.has_dropped(id) { Role::Dropped } else { Role::Orphaned };
         };
         let inputs = record.inputs().iter().filter_map(|name| catalog.exact_table(name));
-        lock(&build.notes).seen = inputs.chain([view]).cloned().collect();
-        if record.build_name(record.build) == build.name {
+        let is_newest = record.build_name(record.build) == build.name;
+        let mut notes = lock(&build.notes);
+        notes.seen = inputs.chain([view]).cloned().collect();
+        notes.object = catalog.id(Namespace::Relation, &view.name).filter(|_| is_newest);
+        if is_newest {
             Role::Newest(Arc::clone(view), Box::new(record))
         } else if record.served.is_some_and(|served| record.build_name(served) == build.name) {
             Role::Served
@@ -231,7 +212,7 @@ impl Build {
         Self {
             name: name.to_owned(),
             url: url_of(name),
-            report: watch::Sender::default(),
+            state: watch::Sender::default(),
             job: watch::Sender::default(),
             wake: Notify::new(),
             removed: CancellationToken::new(),
@@ -239,8 +220,8 @@ impl Build {
         }
     }
 
-    pub(super) fn report(&self) -> Report {
-        self.report.borrow().clone()
+    pub(super) fn state(&self) -> State {
+        self.state.borrow().clone()
     }
 
     pub(super) fn job(&self) -> Option<Arc<Job>> {

@@ -8,7 +8,8 @@
 //! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
-//! - `reconciler`, `wait`, `retry`: the task of one build, its waits, and its pauses after failures
+//! - `reconciler`, `facts`, `wait`: the task that drives the state machine of one build
+//! - `messages`: collects the errors and warnings that are stored
 //! - `stored`: submits, resumes, stops and removes the job of a build
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
@@ -21,12 +22,13 @@ mod backlog;
 mod builds;
 mod diff;
 mod drafts;
+mod facts;
 mod inputs;
+mod messages;
 mod moving;
 mod origins;
 mod owners;
 mod reconciler;
-mod retry;
 mod seed;
 pub(crate) mod status;
 mod steps;
@@ -44,6 +46,7 @@ use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::CheckpointStore;
+use rainstorm_pipelines::build::ERROR_PAUSE;
 use rainstorm_planner::prepared::literal_variables;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::WritePlan;
@@ -54,7 +57,7 @@ use tokio::sync::MutexGuard;
 
 pub(crate) use self::builds::Views;
 use self::builds::{Build, Index, url_of};
-use self::reconciler::{ERROR_PAUSE, Reconciler};
+use self::reconciler::Reconciler;
 use super::pipelines::Pipelines;
 use crate::planning::{SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 
@@ -75,6 +78,7 @@ impl Pipelines {
     pub(crate) fn reconcile_views(self: &Arc<Self>) {
         if !self.views.is_watching.swap(true, Ordering::AcqRel) {
             self.mirror_sources();
+            self.maintain_statuses();
             let follow = Box::pin(Arc::clone(self).follow_catalog());
             self.spawn(follow);
         }

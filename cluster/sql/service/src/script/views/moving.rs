@@ -1,23 +1,19 @@
 //! Decides when a build of release 0.2 [moves](crate::upgrade::view_move) to the timeline.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_core::Result;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_master::registry::job::Job;
+use rainstorm_pipelines::build::{MOVE_PAUSE, State};
 use rainstorm_timeline::Timeline;
 
-use super::builds::Report;
 use super::stored::StoredBuild;
 use super::warnings::Lineage;
 use crate::planning::{TICKED_VARIABLE, VIEW_VARIABLE};
 use crate::script::pipelines::Pipelines;
 use crate::upgrade::view_move::{Move, mark_as_moved};
-
-/// The pause after a move that has not succeeded.
-pub(super) const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 impl StoredBuild<'_> {
     /// Tries to move a running build. Its job may be stopped even if that fails.
@@ -75,8 +71,8 @@ impl Pipelines {
             let url = table.options.get("path").filter(|_| table.is_materialized_view())?;
             // A build that will be replaced does not move, and its readers wait for the next one.
             let build = self.views.newest(&table.materialization()?);
-            let report = build.map(|build| build.report()).unwrap_or_default();
-            (!timeline.is_view(url) && report != Report::Complete).then_some(report)
+            let state = build.map(|build| build.state()).unwrap_or_default();
+            (!timeline.is_view(url) && state != State::Complete).then_some(state)
         };
         let is_outside = |relation: &Relation| matches!(relation, Relation::Table(table) if outside(table).is_some());
         if !catalog.relations().any(is_outside) {
@@ -85,6 +81,6 @@ impl Pipelines {
         let lineage = Lineage::of(catalog, view);
         let mut views = lineage.names().filter_map(|name| catalog.exact_table(name));
         // A statement that reads a view which does not run is warned of that.
-        views.any(|view| outside(view) == Some(Report::Active))
+        views.any(|view| outside(view) == Some(State::Active))
     }
 }

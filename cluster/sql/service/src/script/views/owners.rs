@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use rainstorm_catalog::{Catalog, Namespace, TableDefinition};
 use rainstorm_core::Result;
+use rainstorm_pipelines::build::State;
 
-use super::builds::{Build, Report};
+use super::builds::Build;
 use crate::script::pipelines::Pipelines;
 
 /// How long a statement that removes privileges waits for sinks to stop.
@@ -37,7 +38,7 @@ impl Pipelines {
             let why = self.why_forbidden(&sink, &snapshot.catalog).await?;
             let build = sink.materialization().and_then(|record| self.views.newest(&record));
             let Some(build) = build else { continue };
-            let known = if let Report::Forbidden(why) = build.report() { Some(why) } else { None };
+            let known = if let State::Forbidden(why) = build.state() { Some(why) } else { None };
             if why != known {
                 build.wake.notify_one();
                 stopping.extend(why.map(|_| build));
@@ -51,9 +52,9 @@ impl Pipelines {
         let stopped = async {
             // A reconciler reports an error itself.
             for build in self.wake_sinks().await.unwrap_or_default() {
-                let mut reports = build.report.subscribe();
-                let has_stopped = |report: &Report| matches!(report, Report::Forbidden(_));
-                let stopped = async { drop(reports.wait_for(has_stopped).await) };
+                let mut states = build.state.subscribe();
+                let has_stopped = |state: &State| matches!(state, State::Forbidden(_));
+                let stopped = async { drop(states.wait_for(has_stopped).await) };
                 build.removed.run_until_cancelled(stopped).await;
             }
         };

@@ -7,13 +7,15 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_catalog::{Catalog, Materialization, Unreadable};
+use rainstorm_catalog::{Catalog, Materialization, Namespace, Unreadable};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
+use rainstorm_pipelines::build::{Failure, State};
+use rainstorm_pipelines::status::{ErrorState, LastError};
 use rainstorm_planner::Audience;
 use rainstorm_timeline::Timestamp;
 
-use super::builds::{Build, Failed, Report, url_of};
+use super::builds::{Build, url_of};
 use super::warnings::Lineage;
 use crate::planning::RESTORED_VARIABLE;
 use crate::quoting::Quoting;
@@ -117,6 +119,19 @@ impl Fault {
     }
 }
 
+impl From<&LastError> for Fault {
+    fn from(error: &LastError) -> Self {
+        let message = error.message.clone();
+        match error.state {
+            ErrorState::Stale => Self::Stale(message),
+            ErrorState::Forbidden => Self::Forbidden(message),
+            ErrorState::Failed | ErrorState::Suspended | ErrorState::Waiting => {
+                Self::Failed(message)
+            }
+        }
+    }
+}
+
 /// The columns of SHOW SINKS.
 pub(in crate::script) fn sink_columns() -> SchemaRef {
     let text = |name| Field::new(name, DataType::Utf8View, true);
@@ -171,7 +186,7 @@ impl Pipelines {
         catalog: &Catalog,
         audience: &Audience,
     ) -> ViewStatus {
-        let mut status = self.status_of(name, record).await;
+        let mut status = self.status_of(name, record, catalog).await;
         let is_forbidden = matches!(self.fault_of(record), Some(Fault::Forbidden(_)));
         let quoting = Quoting::allowed_if(is_forbidden || audience.may_read_inputs(name, record));
         let own = status.error.take().map(|error| quoting.cause(error));
@@ -200,9 +215,7 @@ impl Pipelines {
         let mut statuses: Vec<_> = unreadable.map(ViewStatus::of_unreadable).collect();
         let views: Vec<_> = catalog.materialized_views().filter(|(it, _)| !it.is_sink()).collect();
         for (view, record) in views {
-            let mut status = self.status_of(&view.name, &record).await;
-            self.add_faults_of_inputs(&mut status, catalog).await;
-            statuses.push(status);
+            statuses.push(self.status_with_inputs(&view.name, &record, catalog).await);
         }
         statuses.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(statuses)
@@ -215,11 +228,21 @@ impl Pipelines {
             catalog.materialized_views().filter(|(view, _)| view.is_sink()).collect();
         let mut statuses = Vec::new();
         for (sink, record) in sinks {
-            let mut status = self.status_of(&sink.name, &record).await;
-            self.add_faults_of_inputs(&mut status, catalog).await;
-            statuses.push(status);
+            statuses.push(self.status_with_inputs(&sink.name, &record, catalog).await);
         }
         Ok(statuses)
+    }
+
+    /// Describes a view or a sink, with the faults of the views and sources that it depends on.
+    pub(in crate::script) async fn status_with_inputs(
+        &self,
+        name: &str,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> ViewStatus {
+        let mut status = self.status_of(name, record, catalog).await;
+        self.add_faults_of_inputs(&mut status, catalog).await;
+        status
     }
 
     pub(super) fn fault_of(&self, record: &Materialization) -> Option<Fault> {
@@ -227,10 +250,10 @@ impl Pipelines {
             return Some(Fault::Suspended);
         }
         let build = self.views.newest(record)?;
-        match build.report() {
-            Report::Stale(why) => Some(Fault::Stale(why)),
-            Report::Forbidden(why) => Some(Fault::Forbidden(why)),
-            Report::Failed(failed) if !self.has_recovered(&build, &failed) => {
+        match build.state() {
+            State::Stale(why) => Some(Fault::Stale(why)),
+            State::Forbidden(why) => Some(Fault::Forbidden(why)),
+            State::Failed(failed) if !self.has_recovered(&build, &failed) => {
                 Some(Fault::Failed(failed.error))
             }
             _ => build
@@ -242,9 +265,15 @@ impl Pipelines {
 
     /// Returns whether a build has committed a checkpoint since it failed. Readers may see that
     /// checkpoint before the reconciler does.
-    pub(super) fn has_recovered(&self, build: &Build, failed: &Failed) -> bool {
-        let checkpoint = self.runner.timeline().if_open().and_then(|it| it.checkpoint(&build.url));
-        checkpoint.is_some_and(|checkpoint| checkpoint.number > failed.checkpoint)
+    pub(super) fn has_recovered(&self, build: &Build, failed: &Failure) -> bool {
+        failed.is_overcome_by(self.last_checkpoint(build))
+    }
+
+    /// Returns the number of a build's last checkpoint on the timeline, or 0.
+    pub(super) fn last_checkpoint(&self, build: &Build) -> u64 {
+        let timeline = self.runner.timeline().if_open();
+        let checkpoint = timeline.and_then(|timeline| timeline.checkpoint(&build.url));
+        checkpoint.map_or(0, |checkpoint| checkpoint.number)
     }
 
     /// Makes a view no more current than the views that it depends on, if those do not follow their
@@ -270,13 +299,26 @@ impl Pipelines {
         }
     }
 
-    async fn status_of(&self, name: &str, record: &Materialization) -> ViewStatus {
+    async fn status_of(
+        &self,
+        name: &str,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> ViewStatus {
+        let inherited = match catalog.id(Namespace::Relation, name) {
+            Some(object) => self.inherited_error(object, record).await,
+            None => None,
+        };
         let job_id = record.build_name(record.build);
-        let (build, fault) = (self.views.newest(record), self.fault_of(record));
+        let build = self.views.newest(record);
+        let fault = match (self.fault_of(record), &inherited) {
+            (None, Some(inherited)) => Some(Fault::from(inherited)),
+            (fault, _) => fault,
+        };
         let job = build.as_ref().and_then(|build| build.job());
         let is_complete = fault.is_none()
             && record.served == Some(record.build)
-            && build.is_some_and(|build| build.report() == Report::Complete);
+            && build.is_some_and(|build| build.state() == State::Complete);
         let state = match (&fault, record.served) {
             (Some(Fault::Suspended | Fault::Forbidden(_)), _) => "suspended",
             (Some(Fault::Stale(_)), _) => "stale",
@@ -293,6 +335,7 @@ impl Pipelines {
             }
             _ => job.map(|job| job.describe().error).filter(|error| !error.is_empty()),
         };
+        let error = error.or(inherited.map(|inherited| inherited.message));
         let served = self.views.served(record).and_then(|build| build.job());
         let checkpoint = served.map(|job| job.freshness().checkpoint).filter(|number| *number > 0);
         ViewStatus {

@@ -9,12 +9,13 @@ use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
+use rainstorm_pipelines::build::{Failure, State};
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{ViewAction, ViewStep};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Timeline, Timestamp};
 
-use super::builds::{Build, Failed, Report, view_id};
+use super::builds::{Build, view_id};
 use super::dropped;
 use super::origins::advice;
 use super::warnings::Lineage;
@@ -106,7 +107,7 @@ impl Pipelines {
         let quoting = Quoting::allowed_if(audience.may_read_inputs(&step.name, &record));
         let build = self.reconcile(&record.build_name(record.build));
         let mut notices = Notices::new(quoting);
-        let (mut reports, mut catalog) = (build.report.subscribe(), self.planner.catalog.changes());
+        let (mut states, mut catalog) = (build.state.subscribe(), self.planner.catalog.changes());
         let is_building = matches!(step.action, ViewAction::Build(_));
         loop {
             let has_acted = self.has_acted(step, record.build, &build, quoting).await;
@@ -118,7 +119,7 @@ impl Pipelines {
                 return Ok(());
             }
             tokio::select! {
-                _ = reports.changed() => {}
+                _ = states.changed() => {}
                 _ = catalog.changed() => {}
                 () = self.node.clock.sleep(NOTICE_INTERVAL), if is_building => {}
             }
@@ -215,20 +216,18 @@ impl Pipelines {
         let failed = |why: &str| {
             Err(Error::Invalid(format!("cannot build {}: {why}", title(&snapshot.catalog, name))))
         };
-        match (step.action, &build.report()) {
+        match (step.action, &build.state()) {
             (ViewAction::Build(wanted), _) if record.served == Some(wanted) => Ok(true),
             (ViewAction::Build(wanted), _) if is_overtaken || wanted != number => failed(
                 "it was suspended, or rows were removed from one of its tables, in the meantime",
             ),
-            (ViewAction::Build(_), Report::Failed(Failed { error, .. }) | Report::Stale(error)) => {
+            (ViewAction::Build(_), State::Failed(Failure { error, .. }) | State::Stale(error)) => {
                 failed(&quoting.cause(error.clone()))
             }
-            (ViewAction::Build(_), Report::Forbidden(why)) => failed(why),
-            (_, Report::Forbidden(_)) => Ok(true),
+            (ViewAction::Build(_), State::Forbidden(why)) => failed(why),
+            (_, State::Forbidden(_)) => Ok(true),
             (ViewAction::Build(_), _) => Ok(false),
-            (_, report) => {
-                Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)
-            }
+            (_, state) => Ok(is_overtaken || (*state == State::Suspended) == record.is_suspended),
         }
     }
 
@@ -250,7 +249,7 @@ impl Pipelines {
             return Ok(false);
         };
         let wanted = timeline.checkpoint(&build.url).map_or(0, |checkpoint| checkpoint.number);
-        while build.freshness().checkpoint < wanted && build.report() != Report::Complete {
+        while build.freshness().checkpoint < wanted && build.state() != State::Complete {
             // A restored job shows only with its next checkpoint that it has published the last one.
             if let Some(job) = build.job().filter(|job| job.freshness().checkpoint == 0) {
                 job.request_checkpoint();

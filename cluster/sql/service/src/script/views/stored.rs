@@ -15,10 +15,11 @@ use rainstorm_core::{Error, Result};
 use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
 use rainstorm_jobs::{Manifest, Message};
 use rainstorm_master::registry::job::Job;
+use rainstorm_pipelines::build::State;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
-use super::builds::{Build, Report};
+use super::builds::Build;
 use super::inputs::Inputs;
 use super::job_of;
 use crate::planning::VIEW_VARIABLE;
@@ -211,7 +212,7 @@ impl<'a> StoredBuild<'a> {
             store.catch_up(&checkpoint.manifest).await?;
         }
         // A view that keeps failing takes no checkpoint after which its garbage would be deleted.
-        if matches!(self.build.report(), Report::Failed(_))
+        if matches!(self.build.state(), State::Failed(_))
             && let Some(held) = store.head().await?
             && let Err(error) = store.collect_garbage(&held.head).await
         {

@@ -12,12 +12,13 @@ use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Materialization};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_jobs::JobState;
+use rainstorm_pipelines::build::State;
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::Timestamp;
 
-use super::builds::{Report, url_of};
+use super::builds::url_of;
 use super::origins::Removal;
 use super::sources_of;
 use super::status::Fault;
@@ -211,12 +212,12 @@ impl Pipelines {
     fn is_stuck(&self, record: &Materialization, floor: Timestamp) -> bool {
         let build = self.views.newest(record).filter(|_| !record.is_suspended);
         let Some(build) = build else { return record.is_suspended };
-        let failed = match build.report() {
-            Report::Failed(failed) if !self.has_recovered(&build, &failed) => failed,
-            report => return matches!(report, Report::Stale(_) | Report::Forbidden(_)),
+        let failed_at = match build.state() {
+            State::Failed(failed) if !self.has_recovered(&build, &failed) => Timestamp(failed.at),
+            state => return matches!(state, State::Stale(_) | State::Forbidden(_)),
         };
-        let timeline = self.runner.timeline().if_open().filter(|_| floor > failed.at);
-        let may_recover = timeline.is_some_and(|it| it.has_changed(&build.url, failed.at));
+        let timeline = self.runner.timeline().if_open().filter(|_| floor > failed_at);
+        let may_recover = timeline.is_some_and(|it| it.has_changed(&build.url, failed_at));
         if may_recover && !std::mem::replace(&mut lock(&build.notes).is_awaited, true) {
             build.wake.notify_one();
         }
@@ -244,7 +245,7 @@ impl Pipelines {
         let is_interrupted = |state| !matches!(state, JobState::Running | JobState::Finished);
         self.views.newest(record).is_some_and(|build| {
             build.job().is_some_and(|job| is_interrupted(job.state()))
-                && build.report() != Report::Complete
+                && build.state() != State::Complete
         })
     }
 

@@ -1,4 +1,4 @@
-//! Decides when a failed build is started again. It does no I/O.
+//! Decides when a failed build is started again.
 
 use std::time::Duration;
 

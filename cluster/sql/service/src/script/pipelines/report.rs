@@ -1,0 +1,67 @@
+//! The rows of `rainstorm.pipelines`.
+
+use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{Namespace, TableDefinition};
+use rainstorm_core::Result;
+use rainstorm_pipelines::status::Warning;
+
+use super::Pipelines;
+
+/// The state, the errors and the warnings of a materialized view, a sink or a source.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct PipelineReport {
+    /// Its name.
+    pub name: String,
+    /// `materialized view`, `sink` or `source`.
+    pub kind: &'static str,
+    /// One of the states of its kind.
+    pub state: &'static str,
+    /// Why it does not follow its input now.
+    pub error: Option<String>,
+    /// The time and the text of its last error, even if that has been resolved.
+    pub last_error: Option<(TimestampMs, String)>,
+    /// The times and the texts of its recent warnings, oldest first.
+    pub warnings: Vec<(TimestampMs, String)>,
+}
+
+impl Pipelines {
+    /// Describes all pipelines, sorted by name.
+    pub(crate) async fn reports(&self) -> Result<Vec<PipelineReport>> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let unreadable = catalog.unreadable().filter(|object| object.is_materialized_view);
+        let mut reports: Vec<_> = unreadable
+            .map(|view| PipelineReport {
+                name: view.name.clone(),
+                kind: "materialized view",
+                state: "failed",
+                error: Some(view.reason.clone()),
+                last_error: None,
+                warnings: Vec::new(),
+            })
+            .collect();
+        let tables: Vec<&TableDefinition> = catalog.tables().map(AsRef::as_ref).collect();
+        for table in tables {
+            let (name, kind, state, error) = if let Some(record) = table.materialization() {
+                let view = self.status_with_inputs(&table.name, &record, catalog).await;
+                (view.name, table.kind_of_view(), view.state, view.error)
+            } else if let Some(source) = self.health_of(table, catalog).await {
+                (source.name, "source", source.state, source.error)
+            } else {
+                continue;
+            };
+            let Some(object) = catalog.id(Namespace::Relation, &table.name) else { continue };
+            let status = self.statuses.get(object).await;
+            let last_error = status.last_error().map(|last| (last.at_ms, last.message.clone()));
+            let warnings = status.warnings().iter().map(described).collect();
+            reports.push(PipelineReport { name, kind, state, error, last_error, warnings });
+        }
+        reports.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(reports)
+    }
+}
+
+fn described(Warning { message, count, at_ms }: &Warning) -> (TimestampMs, String) {
+    let count = count.map(|count| format!(" ({count} so far)")).unwrap_or_default();
+    (*at_ms, format!("{message}{count}"))
+}

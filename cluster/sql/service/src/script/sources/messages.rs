@@ -1,0 +1,97 @@
+//! Gives the errors of sources and of their tables to the [stored statuses](crate::script::pipelines).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rainstorm_catalog::{Catalog, Namespace, TableDefinition};
+use rainstorm_pipelines::source::{Connection, Progress};
+use rainstorm_pipelines::status::{self, ErrorState, LastError, Warning};
+
+use super::SourceFault;
+use super::status::{Source, Status};
+use crate::script::pipelines::Pipelines;
+
+impl Pipelines {
+    /// Notes the errors of a source for as long as it has a mirror.
+    pub(super) fn watch_source(self: &Arc<Self>, source: &Arc<Source>) {
+        let (pipelines, id) = (Arc::clone(self), source.id.clone());
+        let mut reports = source.status.subscribe();
+        self.spawn(async move {
+            let mut warned = BTreeSet::new();
+            while reports.changed().await.is_ok() {
+                let Ok(snapshot) = pipelines.planner.catalog.snapshot().await else { continue };
+                let status = reports.borrow_and_update().clone();
+                pipelines.note_source(&id, &status, &snapshot.catalog, &mut warned);
+            }
+        });
+    }
+
+    /// Notes a report of a mirror. `warned` has the faults of its tables at the last report.
+    fn note_source(
+        &self,
+        id: &str,
+        status: &Status,
+        catalog: &Catalog,
+        warned: &mut BTreeSet<String>,
+    ) {
+        let own = catalog.source_with_id(id);
+        let Some(object) = own.and_then(|own| catalog.id(Namespace::Relation, &own.name)) else {
+            return;
+        };
+        let at_ms = self.node.clock.now_ms();
+        let fail = |state, cause: &String| {
+            let (message, owner) = (cause.clone(), id.to_owned());
+            let error = LastError { state, message, at_ms, owner, checkpoint: 0 };
+            self.statuses.change(object, |status| status.fail(error));
+        };
+        match &status.connection {
+            Connection::Connecting | Connection::Beginning => {}
+            Connection::Following => self.statuses.change(object, status::Status::resolve),
+            Connection::Waiting(cause) => fail(ErrorState::Waiting, cause),
+            Connection::Failed(cause) => fail(ErrorState::Failed, cause),
+        }
+        let faults: BTreeSet<_> = faults_of_tables(id, status, catalog).collect();
+        for message in faults.difference(warned).cloned() {
+            let warning = Warning { message, count: None, at_ms };
+            self.statuses.change(object, |status| status.warn(warning));
+        }
+        *warned = faults;
+    }
+
+    /// Returns the last report of a source's mirror. Until this leader has reached the database or failed
+    /// to, it has the error of the earlier leader.
+    pub(super) async fn source_status(
+        &self,
+        own: &TableDefinition,
+        id: &str,
+        catalog: &Catalog,
+    ) -> Status {
+        let mut status = self.sources.status(id, Status::clone).unwrap_or_default();
+        if status.connection == Connection::Connecting
+            && let Some(object) = catalog.id(Namespace::Relation, &own.name)
+            && let Some(error) = self.statuses.get(object).await.inherited_error(id, 0)
+        {
+            status.connection = match error.state {
+                ErrorState::Waiting => Connection::Waiting(error.message.clone()),
+                _ => Connection::Failed(error.message.clone()),
+            };
+        }
+        status
+    }
+}
+
+/// Describes each table of a source that has stopped or waits for a cause of its own.
+pub(super) fn faults_of_tables<'a>(
+    id: &'a str,
+    status: &'a Status,
+    catalog: &'a Catalog,
+) -> impl Iterator<Item = String> {
+    catalog.tables_of_source(id).filter_map(|table| {
+        let fault = match status.tables.get(&(table.generation()?.table, table.mirror()?.newest))? {
+            Progress::Stopped(cause) => SourceFault::Stopped(cause.clone()),
+            Progress::Waiting(cause) => SourceFault::Waiting(cause.clone()),
+            Progress::Copying(..) | Progress::Consistent => return None,
+        };
+        Some(format!("table '{}' {fault}", table.name))
+    })
+}
