@@ -6,10 +6,12 @@ mod catalog;
 mod dialect;
 mod directories;
 mod flink_statements;
+mod forms;
 mod hint;
 mod indexes;
 mod mutable;
 mod pages;
+mod rebase;
 mod schemas;
 mod timeline;
 
