@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 use tokio::io::DuplexStream;
 use uuid::Uuid;
 
-use crate::time::Clock;
+use crate::time::{self, Clock};
 
 thread_local! {
     static CURRENT: Cell<Option<&'static dyn Environment>> = const { Cell::new(None) };
@@ -57,6 +57,7 @@ pub trait Environment: Sync {
 /// Makes the current thread use `environment` for the rest of its life.
 pub fn enter(environment: &'static dyn Environment) {
     CURRENT.set(Some(environment));
+    time::SIMULATED.set(Some(environment.clock()));
 }
 
 /// Returns the environment that the current thread has entered. There is none outside simulations.

@@ -1,5 +1,6 @@
 //! The clock: wall-clock time, and monotonic time for timeouts.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::{Add, Sub};
@@ -9,7 +10,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::environment;
+thread_local! {
+    /// The clock that takes the place of [`SystemClock`] on a thread of a simulation.
+    pub(crate) static SIMULATED: Cell<Option<&'static dyn Clock>> = const { Cell::new(None) };
+}
 
 /// Milliseconds since 1970-01-01 00:00:00 UTC.
 pub type TimestampMs = i64;
@@ -108,16 +112,16 @@ impl SystemClock {
 impl Clock for SystemClock {
     #[expect(clippy::disallowed_methods, reason = "the one home of the wall clock")]
     fn now_ms(&self) -> TimestampMs {
-        match environment::current() {
-            Some(simulation) => simulation.clock().now_ms(),
+        match SIMULATED.get() {
+            Some(clock) => clock.now_ms(),
             None => chrono::Utc::now().timestamp_millis(),
         }
     }
 
     fn instant(&self) -> Instant {
         static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
-        match environment::current() {
-            Some(simulation) => simulation.clock().instant(),
+        match SIMULATED.get() {
+            Some(clock) => clock.instant(),
             None => Instant::from_millis(0) + ORIGIN.elapsed(),
         }
     }
@@ -129,8 +133,8 @@ impl Clock for SystemClock {
 
     #[expect(clippy::disallowed_methods, reason = "the one home of sleeping")]
     async fn sleep_until(&self, deadline: Instant) {
-        match environment::current() {
-            Some(simulation) => simulation.clock().sleep_until(deadline).await,
+        match SIMULATED.get() {
+            Some(clock) => clock.sleep_until(deadline).await,
             None => tokio::time::sleep(deadline.since(self.instant())).await,
         }
     }

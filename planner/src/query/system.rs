@@ -8,8 +8,8 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_catalog::{
-    Catalog, CatalogTable, DATABASE, Namespace, PUBLIC, Relation, RelationKind, SYSTEM_SCHEMAS,
-    TableDefinition,
+    Catalog, CatalogTable, Constraints, DATABASE, Namespace, PUBLIC, Relation, RelationKind,
+    SYSTEM_SCHEMAS, TableDefinition,
 };
 use rainstorm_functions::Registry;
 use serde_json::{Map, Value, json};
@@ -187,8 +187,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let table = table.seen_with(context.semantics());
             let is_system = SYSTEM_SCHEMAS.contains(&schema);
             let kind = if is_system { "system view" } else { relation.kind().name() };
-            let (defaults, identities) =
-                (table.constraints.defaults.clone(), table.constraints.identities.clone());
+            let Constraints { defaults, identities, checks, .. } = &table.constraints;
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
             let identities: Vec<_> = identities.collect();
@@ -197,13 +196,9 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
-            let checks = table
-                .constraints
-                .checks
-                .clone()
-                .into_iter()
-                .map(|it| json!({ "name": it.0, "definition": it.1 }));
-            let (checks, indexes) = (checks.collect::<Vec<_>>(), table.attributes.indexes.clone());
+            let checks =
+                checks.iter().map(|(name, sql)| json!({ "name": name, "definition": sql }));
+            let (checks, indexes) = (checks.collect::<Vec<_>>(), &table.attributes.indexes);
             json!([
                 schema,
                 name,

@@ -8,8 +8,9 @@ use std::ops::ControlFlow;
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use sqlparser::ast::{Expr, ObjectNamePart, Visit, VisitMut};
 
-use super::objects::in_namespace;
-use super::{Catalog, Namespace, Relation, RelationKind};
+use super::in_namespace;
+use super::{Catalog, Namespace};
+use crate::definition::{Relation, RelationKind};
 use crate::syntax::tables::{Place, each_table};
 use crate::syntax::visit::visit_expressions;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::Catalog;
-use super::objects::in_namespace;
+use super::in_namespace;
 
 /// A set of names that must differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use arrow::datatypes::DataType;
 use rainstorm_core::connector::{Connector, named};
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Column, Materialization, Relation, TableDefinition, TableKind, undeclared};
+use super::{Column, TableDefinition, TableKind, undeclared};
 
 /// The external table of a sink. Its columns are those of the sink.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub struct SinkTarget {
     pub is_key_required: bool,
     /// Whether the table takes retractions. The job then expects them from every input.
     pub takes_changes: bool,
-    /// The columns that it has [gained](super::widening), after those of the sink.
+    /// The columns that it has [gained](crate::objects), after those of the sink.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added: Vec<AddedColumn>,
     /// Whether a new build replaces the rows that the earlier ones have written.
@@ -140,28 +140,5 @@ impl SinkTarget {
             catalog.replace_rows(&mut table.options);
         }
         table
-    }
-
-    /// Lets the job of a sink see the columns that it has gained.
-    pub(crate) fn show_added(&self, sink: &TableDefinition, definitions: &mut Catalog) {
-        if let Some(mut input) =
-            definitions.input_of(sink).filter(|_| !self.added.is_empty()).cloned()
-        {
-            let names: Vec<_> = self.table_of(sink).columns.into_iter().map(|it| it.name).collect();
-            Arc::make_mut(&mut input).attributes.visible_columns = Some(names);
-            definitions.put_relation(Relation::Table(input));
-        }
-    }
-
-    /// Makes the job expect retractions from inputs that have only had insertions so far.
-    pub(crate) fn prepare_inputs(&self, record: &Materialization, definitions: &mut Catalog) {
-        for name in record.followed.iter().filter(|_| self.takes_changes) {
-            let table =
-                definitions.exact_table(name).filter(|it| it.is_ticked() && !it.is_mutable());
-            if let Some(mut table) = table.cloned() {
-                Arc::make_mut(&mut table).attributes.is_mutable = true;
-                definitions.put_relation(Relation::Table(table));
-            }
-        }
     }
 }

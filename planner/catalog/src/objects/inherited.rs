@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 
-use super::{Catalog, FunctionDefinition, Relation};
+use super::Catalog;
+use crate::definition::{FunctionDefinition, Relation};
 
 /// A read-only catalog that remembers which of its definitions were looked up. Clones share that
 /// memory.

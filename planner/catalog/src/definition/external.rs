@@ -11,7 +11,7 @@ use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::inference::TableCatalog;
 use rainstorm_core::connector::named;
 
-use super::{Catalog, Materialization, Relation, TableDefinition, TableKind, undeclared};
+use super::{Relation, TableDefinition, TableKind, undeclared};
 
 /// Ends the name of the table that holds a catalog.
 const SUFFIX: &str = " (catalog)";
@@ -104,18 +104,5 @@ impl TableDefinition {
 
     pub fn external_tables(&self) -> Option<ExternalTables> {
         Some(self.view()?.external_tables.clone()).filter(|tables| !tables.is_empty())
-    }
-}
-
-impl Catalog {
-    /// Gives the external catalogs of a view the tables that it has found in them.
-    pub fn show_external_tables(&mut self, view: &TableDefinition, record: &Materialization) {
-        let Some(known) = view.external_tables() else { return };
-        for name in &record.relations {
-            if let Some(catalog) = self.exact_table(name).and_then(|table| table.external_catalog())
-            {
-                self.put_relation(ExternalCatalog { known: known.clone(), ..catalog }.holder());
-            }
-        }
     }
 }

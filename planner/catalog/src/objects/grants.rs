@@ -8,8 +8,9 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use super::objects::in_namespace;
-use super::{Catalog, Namespace, PUBLIC, Privilege};
+use super::in_namespace;
+use super::{Catalog, Namespace, Privilege};
+use crate::names::PUBLIC;
 
 /// The grantee that SQL calls PUBLIC.
 pub const EVERYONE: &str = "public";

@@ -1,10 +1,28 @@
 //! The [`Catalog`], which holds definitions by name.
 
+mod changes;
+mod dependencies;
+mod directories;
+mod entries;
+mod grants;
+mod inherited;
+mod pipelines;
+mod privilege;
+mod rebase;
+mod schemas;
+mod view_jobs;
+mod widening;
+
 use std::sync::Arc;
 
-use super::entries::Entries;
-use super::grants::DefaultGrants;
-use super::{Access, FunctionDefinition, Namespace, Relation, dependencies, inherited};
+pub use self::changes::{Change, Difference, Namespace};
+pub use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
+use self::entries::Entries;
+pub use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
+pub use self::inherited::Inherited;
+pub use self::privilege::Privilege;
+pub use self::rebase::Conflict;
+use crate::definition::{FunctionDefinition, Relation};
 
 /// Evaluates an expression with the entries of a namespace, whose types differ.
 macro_rules! in_namespace {
@@ -67,16 +85,16 @@ impl Unreadable {
 /// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
-    pub(crate) next: u64,
-    pub(crate) relations: Entries<Relation>,
-    pub(crate) functions: Entries<Arc<FunctionDefinition>>,
+    next: u64,
+    relations: Entries<Relation>,
+    functions: Entries<Arc<FunctionDefinition>>,
     /// `public` always exists, but has an entry only once its grants have been changed.
-    pub(crate) schemas: Entries<()>,
-    pub(crate) roles: Entries<()>,
+    schemas: Entries<()>,
+    roles: Entries<()>,
     /// The default privileges that apply in every schema.
     pub default_grants: Arc<DefaultGrants>,
-    pub(crate) unreadable: Vec<(u64, Unreadable, Access)>,
-    pub(crate) inherited: inherited::Inherited,
+    unreadable: Vec<(u64, Unreadable, Access)>,
+    inherited: inherited::Inherited,
 }
 
 impl Catalog {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::entries::Entry;
-use super::objects::in_namespace;
+use super::in_namespace;
 use super::{Catalog, Change, Difference, Namespace};
 
 /// An object that two concurrent changes both depend on.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::connector::overlap;
 
-use super::{Catalog, Relation};
+use super::Catalog;
+use crate::definition::Relation;
 
 impl Catalog {
     /// Returns the name of a table or view that may read or write a directory whose name is unique.

@@ -1,5 +1,19 @@
 //! The definitions of tables, views and SQL functions.
 
+mod attributes;
+mod external;
+mod layout;
+mod managed;
+mod materialized;
+mod metadata;
+mod mirrors;
+mod pins;
+mod sink_spec;
+mod sinks;
+mod sql;
+mod table_source;
+mod versions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,8 +30,22 @@ use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
+pub use self::attributes::{Attributes, Constraints, Identity, Index, TableKind};
+pub use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalCatalog, ExternalTables};
+pub use self::layout::{Layout, NextLayout};
+pub use self::materialized::{
+    Materialization, MaterializedView, ROW_ID, RenamedInput, ViewDetails,
+};
+pub use self::metadata::Metadata;
+pub(crate) use self::mirrors::OWN_TABLE;
+pub use self::mirrors::{GenerationId, Mirror, SharedSource};
+pub use self::pins::PinnedColumns;
+pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
+pub use self::sinks::{AddedColumn, SinkTarget};
+pub use self::sql::{default_clauses, metadata_sql, text_sql};
+pub use self::table_source::CatalogTable;
+pub use self::versions::Draft;
 use crate::syntax::pin::Pin;
-use crate::{Attributes, Constraints, MaterializedView, Metadata, TableKind};
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -4,7 +4,7 @@ use rainstorm_core::OperatorId;
 use rainstorm_core::connector::data_identity;
 use rainstorm_core::graph::{ChangelogMode, OverwriteClause, SinkRequest, SinkSpec, SinkTarget};
 
-use crate::TableDefinition;
+use super::TableDefinition;
 
 /// Returns the sink of an append-only table.
 pub fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {

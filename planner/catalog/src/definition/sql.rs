@@ -9,12 +9,12 @@ use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_core::wording::{identifier_sql, type_sql};
 
-use crate::syntax::pin::Pin;
-use crate::syntax::print::expression_sql;
-use crate::{
+use super::{
     Column, ColumnKind, FunctionDefinition, MaterializedView, Metadata, Relation, RelationKind,
     SinkTarget, TableDefinition, ViewDefinition,
 };
+use crate::syntax::pin::Pin;
+use crate::syntax::print::expression_sql;
 
 /// Returns a string literal.
 pub fn text_sql(text: &str) -> String {

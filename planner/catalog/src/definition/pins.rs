@@ -3,18 +3,16 @@
 //! A view's query is planned again for each build. With other columns, `*` would mean something else, and a
 //! name could become ambiguous. So the input records the columns that it had for each older view.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Column, Materialization, Relation, TableDefinition};
+use super::{Column, TableDefinition};
 
 /// Columns, with the ids of the views that see them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PinnedColumns {
-    columns: Vec<String>,
-    views: Vec<String>,
+    pub(crate) columns: Vec<String>,
+    pub(crate) views: Vec<String>,
 }
 
 impl TableDefinition {
@@ -47,23 +45,5 @@ impl TableDefinition {
     /// Returns whether a query sees other columns than it has.
     pub fn hides_columns(&self) -> bool {
         self.attributes.visible_columns.is_some()
-    }
-}
-
-impl Catalog {
-    /// Gives the inputs of a view the columns that it sees.
-    pub fn show_to(&mut self, view: &Materialization) {
-        for name in &view.relations {
-            let Some(table) =
-                self.exact_table(name).filter(|table| !table.attributes.pins.is_empty())
-            else {
-                continue;
-            };
-            let mut table = TableDefinition::clone(table);
-            let pins = std::mem::take(&mut table.attributes.pins);
-            let pin = pins.into_iter().find(|pin| pin.views.contains(&view.id));
-            table.attributes.visible_columns = pin.map(|pin| pin.columns);
-            self.put_relation(Relation::Table(Arc::new(table)));
-        }
     }
 }

@@ -5,7 +5,6 @@
 //! of it, with a directory of its own. Generation 0 stands for a table that has no consistent copy yet.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
@@ -15,10 +14,10 @@ use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Column, ColumnKind, Namespace, TableDefinition, TableKind, undeclared};
+use super::{Column, ColumnKind, TableDefinition, TableKind, undeclared};
 
 /// The name of a source's own table within its schema.
-const OWN_TABLE: &str = "(source)";
+pub(crate) const OWN_TABLE: &str = "(source)";
 /// The columns that the files of a table may have beside its own.
 const RESERVED: [&str; 2] = ["_change", "_sequence"];
 
@@ -181,59 +180,5 @@ impl TableDefinition {
             table.options.insert(option.to_owned(), added.join(";"));
         }
         Ok(table)
-    }
-}
-
-impl Catalog {
-    /// Returns the table that holds the source with this name.
-    pub fn source_named(&self, name: &str) -> Option<&Arc<TableDefinition>> {
-        self.exact_table(&format!("{}.{OWN_TABLE}", self.schema(name)?))
-    }
-
-    /// Returns the table that holds the source with this id.
-    #[must_use]
-    pub fn source_with_id(&self, id: &str) -> Option<&Arc<TableDefinition>> {
-        self.tables()
-            .find(|table| table.generation().is_some_and(|it| it.source == id && it.table == 0))
-    }
-
-    /// Removes a source with its tables, and its schema unless that has other objects.
-    pub fn remove_source(&mut self, id: &str) {
-        let Some(own) = self.source_with_id(id).cloned() else { return };
-        let tables: Vec<_> = self.tables_of_source(id).chain([&own]).cloned().collect();
-        let schema = self.name_of_source(&own).to_owned();
-        for table in tables {
-            self.remove_exact_relation(&table.name);
-        }
-        if self.relations_in(&schema).is_empty() {
-            self.remove_exact(Namespace::Schema, &schema);
-        }
-    }
-
-    /// Makes the source with this id leave its database alone, until it is refreshed or its options are set.
-    pub fn detach_source(&mut self, id: &str) {
-        let Some(mut own) = self.source_with_id(id).map(|own| TableDefinition::clone(own)) else {
-            return;
-        };
-        if let TableKind::Source(source) = &mut own.kind {
-            source.is_detached = true;
-        }
-        self.put_relation(super::Relation::Table(Arc::new(own)));
-    }
-
-    /// Returns the name of the source that a table holds.
-    #[must_use]
-    pub fn name_of_source<'a>(&self, table: &'a TableDefinition) -> &'a str {
-        self.split(&table.name).0
-    }
-
-    /// Returns the tables that belong to the source with this id.
-    pub fn tables_of_source<'a>(
-        &'a self,
-        id: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<TableDefinition>> {
-        self.tables().filter(move |table| {
-            table.generation().is_some_and(|it| it.source == id && it.table > 0)
-        })
     }
 }

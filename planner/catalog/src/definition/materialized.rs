@@ -8,21 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use rainstorm_core::connector::files::MONITOR_INTERVAL;
 use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions};
-use rainstorm_core::graph::ScanRequest;
-use rainstorm_core::wording::identifier_sql;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Catalog, Draft, ExternalTables, Namespace, NextLayout, Relation, TableDefinition, TableKind,
-    undeclared,
-};
+use super::{Draft, ExternalTables, NextLayout, TableDefinition, TableKind, undeclared};
 
 /// The hidden primary key of an updating view whose query has no usable key.
 pub const ROW_ID: &str = "_row_id";
-/// The bounds of the interval at which a view looks for the commits of its tables.
-const POLL_MS: (u64, u64) = (50, 1000);
 
 /// A materialized view, as [`Relation::kind`] returns it.
 #[derive(Debug, Clone)]
@@ -185,93 +177,6 @@ impl Materialization {
     pub fn freshness(&self) -> Duration {
         Duration::from_millis(self.freshness_ms)
     }
-
-    /// Returns the definitions and the INSERT of the newest build of `view`. `removals` has the last
-    /// removal of rows from each followed table.
-    #[must_use]
-    pub fn job(
-        &self,
-        view: &TableDefinition,
-        catalog: &Catalog,
-        removals: &BTreeMap<String, u64>,
-    ) -> (Catalog, String) {
-        self.job_with(view, catalog, removals, |_| ())
-    }
-
-    /// Like [`job`](Self::job), for a build on the timeline. The job must be planned as that of a
-    /// view, with the timeline. `removals` is needed only for tables that it
-    /// [may poll](Self::may_poll).
-    #[must_use]
-    pub fn ticked_job(
-        &self,
-        view: &TableDefinition,
-        catalog: &Catalog,
-        removals: &BTreeMap<String, u64>,
-    ) -> (Catalog, String) {
-        self.job_with(view, catalog, removals, |target| {
-            target.kind = TableKind::ViewOutput(view.name.clone());
-        })
-    }
-
-    fn job_with(
-        &self,
-        view: &TableDefinition,
-        catalog: &Catalog,
-        removals: &BTreeMap<String, u64>,
-        adapt_target: impl FnOnce(&mut TableDefinition),
-    ) -> (Catalog, String) {
-        let mut used = catalog.only(&self.relations, &self.functions);
-        self.follow(&mut used, removals);
-        used.show_to(self);
-        used.show_external_tables(view, self);
-        if let Some(sink) = view.sink_target() {
-            sink.prepare_inputs(self, &mut used);
-            sink.show_added(view, &mut used);
-            let target = sink.table_of(view);
-            let insert = format!("INSERT INTO {} {}", identifier_sql(&target.name), self.select);
-            used.put_relation(Relation::Table(Arc::new(target)));
-            return (used, insert);
-        }
-        let newest = view.with_materialization(&Self { served: Some(self.build), ..self.clone() });
-        let select = newest.materialization().map_or_else(|| self.select.clone(), |it| it.select);
-        let name = view.output_name("materialized view");
-        let insert = format!("INSERT INTO {} {select}", identifier_sql(&name));
-        let mut target = TableDefinition { name, ..newest.stored().without_attributes() };
-        adapt_target(&mut target);
-        used.put_relation(Relation::Table(Arc::new(target)));
-        (used, insert)
-    }
-
-    /// Returns whether a build on the timeline may poll the files of a table that it follows.
-    #[must_use]
-    pub fn may_poll(&self, table: &TableDefinition, catalog: &Catalog) -> bool {
-        let may_join_by_time = |sql: &str| {
-            let sql = sql.to_ascii_uppercase();
-            sql.contains("SYSTEM_TIME") || sql.contains("ASOF")
-        };
-        let mut views =
-            self.relations.iter().filter_map(|name| match catalog.exact_relation(name)? {
-                Relation::View(view) => Some(&view.query_sql),
-                Relation::Table(_) => None,
-            });
-        !table.is_ticked()
-            || table.has_versions()
-                && (may_join_by_time(&self.select) || views.any(|sql| may_join_by_time(sql)))
-    }
-
-    /// Makes the followed tables of a catalog unbounded.
-    pub fn follow(&self, catalog: &mut Catalog, removals: &BTreeMap<String, u64>) {
-        let interval = (self.freshness_ms / 20).clamp(POLL_MS.0, POLL_MS.1);
-        for name in &self.followed {
-            let Some(mut table) = catalog.exact_table(name).cloned() else { continue };
-            let options = &mut Arc::make_mut(&mut table).options;
-            options.insert(MONITOR_INTERVAL.to_owned(), format!("{interval} ms"));
-            if let Some(&removal) = removals.get(name) {
-                ScanRequest::update(options, |scan| scan.last_removal = Some(removal));
-            }
-            catalog.put_relation(Relation::Table(table));
-        }
-    }
 }
 
 impl TableDefinition {
@@ -308,24 +213,6 @@ impl TableDefinition {
         since
             .fold(name, |name, renamed| if renamed.to == name { &renamed.from } else { name })
             .to_owned()
-    }
-
-    /// Returns its record with the names that the inputs have in the definitions of its newest job.
-    #[must_use]
-    pub fn record_of_job(
-        &self,
-        record: &Materialization,
-        definitions: &Catalog,
-    ) -> Materialization {
-        let mut record = record.clone();
-        for name in record.relations.iter_mut().chain(&mut record.followed) {
-            // The job may have been submitted after the renaming.
-            let former = self.input_name_in(record.build, name);
-            if definitions.exact_relation(&former).is_some() {
-                *name = former;
-            }
-        }
-        record
     }
 
     /// Returns the name of the view, if this is the table into which its job on the timeline inserts.
@@ -377,37 +264,5 @@ impl TableDefinition {
         lines.primary_key = stored.primary_key;
         lines.options.remove(CHANGELOG_MODE);
         lines.connector_options()
-    }
-}
-
-impl Catalog {
-    /// Returns the materialized views with their records, sorted by name.
-    pub fn materialized_views(
-        &self,
-    ) -> impl Iterator<Item = (&Arc<TableDefinition>, Materialization)> {
-        self.tables().filter_map(|table| Some((table, table.materialization()?)))
-    }
-
-    /// Returns the materialized views that use the table, view or function with exactly this name,
-    /// also through plain views.
-    pub fn views_using(&self, namespace: Namespace, name: &str) -> Vec<MaterializedView> {
-        let candidates = self.mentioning(Namespace::Relation, name).into_iter();
-        let candidates =
-            candidates.filter_map(|name| MaterializedView::of(self.exact_table(name)?));
-        let uses = |view: &MaterializedView| {
-            let Materialization { relations, functions, .. } = &view.record;
-            let names = if namespace == Namespace::Relation { relations } else { functions };
-            names.iter().any(|used| used == name)
-        };
-        candidates.filter(uses).collect()
-    }
-
-    /// Finds a table by its exact name.
-    #[must_use]
-    pub fn exact_table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
-        match self.exact_relation(name)? {
-            Relation::Table(table) => Some(table),
-            Relation::View(_) => None,
-        }
     }
 }

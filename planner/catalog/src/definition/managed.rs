@@ -11,7 +11,7 @@ use rainstorm_core::format::message::MessageFormat;
 use rainstorm_core::format::message_format;
 use rainstorm_core::graph::ScanRequest;
 
-use crate::{Column, TableDefinition, stored_sink_of, undeclared};
+use super::{Column, TableDefinition, stored_sink_of, undeclared};
 
 /// The column with the row kinds in the files of a managed relation with a key.
 const KIND_COLUMN: &str = "_change";

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::capabilities;
 
-use super::{
-    AddedColumn, Catalog, Change, Column, ColumnKind, MaterializedView, Namespace, Relation,
-    TableDefinition,
+use super::{Catalog, Change, Namespace};
+use crate::definition::{
+    AddedColumn, Column, ColumnKind, MaterializedView, Relation, TableDefinition,
 };
 
 impl Catalog {

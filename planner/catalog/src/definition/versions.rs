@@ -1,0 +1,77 @@
+//! Drafts of materialized views, and the relation that a view or a table of a source has replaced.
+//!
+//! A *draft* is an ordinary view that names the view it is to replace. Applying it gives it that view's
+//! name. CREATE OR REPLACE builds a *transient* draft and applies it.
+
+use serde::{Deserialize, Serialize};
+
+use super::TableDefinition;
+
+/// What makes a materialized view a draft.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Draft {
+    /// The [id](Materialization::id) of the view that it is to replace.
+    pub original: String,
+    /// Whether it exists only while its statement runs.
+    pub is_transient: bool,
+}
+
+impl TableDefinition {
+    /// Returns what it is to replace, if it is a draft.
+    #[must_use]
+    pub fn draft(&self) -> Option<Draft> {
+        self.view()?.draft.clone()
+    }
+
+    pub fn set_draft(&mut self, draft: Option<&Draft>) {
+        self.change_view(|view| view.draft = draft.cloned());
+    }
+
+    /// Returns the URL of the relation that its rows have replaced, if any.
+    #[must_use]
+    pub fn predecessor(&self) -> Option<String> {
+        self.attributes.predecessor.clone()
+    }
+
+    /// Records that its rows replace those of an earlier definition, if that has another directory.
+    pub fn succeed(&mut self, earlier: &Self) {
+        let moved = earlier.options.get("path").filter(|url| self.options.get("path") != Some(url));
+        self.attributes.predecessor = moved.cloned().or_else(|| earlier.predecessor());
+    }
+
+    /// Takes over the indexes and comments of the definition that it replaces.
+    ///
+    /// # Errors
+    /// If it lacks a column of an index.
+    pub fn inherit_from(&mut self, earlier: &Self) -> Result<(), String> {
+        let mut indexes = earlier.attributes.indexes.clone();
+        for index in &indexes {
+            let is_missing =
+                |name: &&String| self.columns.iter().all(|column| column.name != **name);
+            if let Some(column) = index.columns.iter().find(is_missing) {
+                let (table, index) = (&earlier.name, &index.name);
+                return Err(format!(
+                    "cannot change '{table}': its index '{index}' has the column '{column}'"
+                ));
+            }
+        }
+        indexes.extend(self.attributes.indexes.clone());
+        self.attributes.indexes = indexes;
+        self.comment = self.comment.take().or_else(|| earlier.comment.clone());
+        for column in self.columns.iter_mut().filter(|column| column.comment.is_none()) {
+            let known = earlier.columns.iter().find(|known| known.name == column.name);
+            column.comment = known.and_then(|known| known.comment.clone());
+        }
+        Ok(())
+    }
+
+    /// Returns whether its views restart with another value of an option. Such an option says how to reach
+    /// its system, or what becomes of a malformed row.
+    pub fn restarts_views(&self, key: &str) -> bool {
+        key == "on-error"
+            || self.holds_catalog()
+            || key.ends_with(".ignore-parse-errors")
+            || self.implementation().is_some_and(|it| it.is_for_connection(key))
+    }
+}
