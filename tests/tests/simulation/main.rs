@@ -1,0 +1,129 @@
+//! Runs the leader, the timeline, the pipelines and workers in a seeded simulation, and compares
+//! what their clients see with a model. `docs/internals/testing.md` describes it.
+//!
+//! - `run`: one run, which consists of rounds; `settings`: what a run draws from
+//! - `clients`: write, read, subscribe and change the schema, through SQL
+//! - `cluster`: the nodes and their faults
+//! - `connector`: the external database that a source mirrors and sinks write
+//! - `world`: the clock, scheduler, network and object store
+//! - `model`: the states that clients may see
+//!
+//! Each run has a process of its own, because libraries keep state that would differ in a second run.
+
+mod clients;
+mod cluster;
+mod connector;
+mod model;
+mod run;
+mod settings;
+mod world;
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use libtest_mimic::{Arguments, Failed, Trial};
+use tokio::process::Command;
+
+use crate::settings::{MISTAKE, Mistake, SEED, Settings, variable};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// The number of seeds, unless `RAINSTORM_SIMULATION_SEEDS` sets it.
+const DEFAULT_SEEDS: u64 = 12;
+/// A planted mistake must be noticed in one of this many runs.
+const SEEDS_PER_MISTAKE: u64 = 20;
+/// The real time after which a run counts as hanging.
+const RUN_TIMEOUT: Duration = Duration::from_mins(10);
+/// The number of lines of its trace that a failed run shows.
+const SHOWN_LINES: usize = 30;
+
+/// How the process of a run has ended.
+struct Outcome {
+    status: Option<i32>,
+    trace: String,
+    errors: String,
+}
+
+fn main() -> ExitCode {
+    if let Some(settings) = Settings::from_variables() {
+        run::run_and_exit(settings);
+    }
+    let first = variable("RAINSTORM_SIMULATION_FIRST_SEED").unwrap_or(1);
+    let count = variable("RAINSTORM_SIMULATION_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut trials = Vec::new();
+    if let Some(minutes) = variable("RAINSTORM_SIMULATION_MINUTES") {
+        let time = Duration::from_mins(minutes);
+        trials.push(Trial::test("clients_see_the_model", move || run_for(first, time)));
+    } else {
+        trials.extend((first..first + count).map(|seed| {
+            Trial::test(format!("clients_see_the_model::seed_{seed}"), move || passes(seed))
+        }));
+    }
+    if cfg!(target_os = "linux") {
+        trials.push(Trial::test("the_same_seed_gives_the_same_run", move || repeats(first)));
+    }
+    trials.extend(Mistake::ALL.map(|mistake| {
+        Trial::test(format!("a_planted_mistake_is_noticed::{mistake:?}"), move || notices(mistake))
+    }));
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+fn run_in_child(seed: u64, mistake: Option<Mistake>) -> Result<Outcome, Failed> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.env(SEED, seed.to_string()).kill_on_drop(true);
+    command.envs(mistake.map(|mistake| (MISTAKE, format!("{mistake:?}"))));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let output =
+        runtime.block_on(async { tokio::time::timeout(RUN_TIMEOUT, command.output()).await });
+    let output = output.map_err(|_| format!("the run with {SEED}={seed} does not end"))??;
+    Ok(Outcome {
+        status: output.status.code(),
+        trace: String::from_utf8(output.stdout)?,
+        errors: String::from_utf8(output.stderr)?,
+    })
+}
+
+fn passes(seed: u64) -> Result<(), Failed> {
+    let Outcome { status, trace, errors } = run_in_child(seed, None)?;
+    if status == Some(0) {
+        return Ok(());
+    }
+    let lines: Vec<_> = trace.lines().filter(|line| !line.contains(" store: ")).collect();
+    let last = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+    Err(format!("{last}\n{errors}\nrepeat it with {SEED}={seed}").into())
+}
+
+fn run_for(first: u64, time: Duration) -> Result<(), Failed> {
+    let started = Instant::now();
+    let seeds = (first..).take_while(|_| started.elapsed() < time);
+    let outcomes: Vec<_> = seeds.map(passes).collect();
+    let runs = outcomes.len();
+    let failures: Vec<_> = outcomes.into_iter().filter_map(Result::err).collect();
+    let messages: Vec<_> = failures.iter().filter_map(Failed::message).collect();
+    let summary = format!("{} of {runs} runs failed", failures.len());
+    world::print(&summary);
+    if failures.is_empty() { Ok(()) } else { Err(messages.join("\n\n").into()) }
+}
+
+/// The trace has every statement, answer, fault and write to the store, with its time.
+fn repeats(seed: u64) -> Result<(), Failed> {
+    let first = run_in_child(seed, None)?.trace;
+    let second = run_in_child(seed, None)?.trace;
+    if let Some((one, other)) = first.lines().zip(second.lines()).find(|(one, other)| one != other)
+    {
+        return Err(format!("two runs of seed {seed} differ:\n{one}\n{other}").into());
+    }
+    assert_eq!(first.len(), second.len());
+    assert!(first.lines().count() > 100, "{first}");
+    Ok(())
+}
+
+fn notices(mistake: Mistake) -> Result<(), Failed> {
+    for seed in 1..=SEEDS_PER_MISTAKE {
+        if run_in_child(seed, Some(mistake))?.status == Some(world::VIOLATION_STATUS) {
+            return Ok(());
+        }
+    }
+    Err(format!("none of {SEEDS_PER_MISTAKE} runs has noticed the mistake").into())
+}

@@ -1,0 +1,57 @@
+//! The settings of one run, which its process gets as environment variables.
+
+pub(crate) const SEED: &str = "RAINSTORM_SIMULATION_SEED";
+pub(crate) const MISTAKE: &str = "RAINSTORM_SIMULATION_MISTAKE";
+const WITHOUT: &str = "RAINSTORM_SIMULATION_WITHOUT";
+
+/// A broken promise of the cluster's surroundings. Its effects must fail a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mistake {
+    /// When the leader is killed, the store forgets the last files that it has acknowledged.
+    StoreLosesWrites,
+    /// The store overwrites files whatever the condition of a write is.
+    StoreIgnoresConditions,
+    /// The log of the source's database lacks a transaction.
+    LogSkipsTransaction,
+    /// The target of a sink applies a commit twice.
+    SinkRepeatsCommit,
+}
+
+impl Mistake {
+    pub(crate) const ALL: [Self; 4] = [
+        Self::StoreLosesWrites,
+        Self::StoreIgnoresConditions,
+        Self::LogSkipsTransaction,
+        Self::SinkRepeatsCommit,
+    ];
+}
+
+#[derive(Debug)]
+pub(crate) struct Settings {
+    pub(crate) seed: u64,
+    pub(crate) mistake: Option<Mistake>,
+    /// The names of the actions and faults that are left out, to narrow a failure down.
+    without: Vec<String>,
+}
+
+impl Settings {
+    /// Returns `None` unless this process is to make one run.
+    pub(crate) fn from_variables() -> Option<Self> {
+        let mistake = std::env::var(MISTAKE).unwrap_or_default();
+        let without = std::env::var(WITHOUT).unwrap_or_default();
+        Some(Self {
+            seed: variable(SEED)?,
+            mistake: Mistake::ALL.into_iter().find(|known| format!("{known:?}") == mistake),
+            without: without.split(',').map(str::to_owned).collect(),
+        })
+    }
+
+    /// Returns whether the run may draw an action or a fault.
+    pub(crate) fn includes(&self, kind: impl std::fmt::Debug) -> bool {
+        !self.without.contains(&format!("{kind:?}"))
+    }
+}
+
+pub(crate) fn variable(name: &str) -> Option<u64> {
+    Some(std::env::var(name).ok()?.parse().expect("the variable is a number"))
+}
