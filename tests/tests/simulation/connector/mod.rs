@@ -10,6 +10,7 @@ use arrow::array::{ArrayRef, AsArray as _};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use rainstorm_base::sync::lock;
+use rainstorm_core::connector::capability::{Extensions, Mirroring};
 use rainstorm_core::connector::upstream::Upstream;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, TableOptions,
@@ -75,6 +76,12 @@ impl Connector for Database {
         Ok(Arc::new(sink::TargetSink { database: self.clone(), name: options[TARGET.key].clone() }))
     }
 
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { mirroring: Some(self), ..Extensions::default() }
+    }
+}
+
+impl Mirroring for Database {
     fn reads_without_slot(&self) -> bool {
         true
     }
