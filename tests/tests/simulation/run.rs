@@ -92,6 +92,7 @@ impl Run {
         let writes_have_ended = &*Box::leak(Box::new(AtomicBool::new(false)));
         let actors = self.start_actors(must_stop);
         let subscribers: Vec<_> = (0..SUBSCRIBERS)
+            .filter(|_| world.settings.includes(format_args!("Subscriber")))
             .map(|number| {
                 let mut client = self.client(&format!("subscriber-{number}"));
                 self.spawn(async move { subscriber::follow(&mut client, writes_have_ended).await })

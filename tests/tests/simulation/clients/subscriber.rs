@@ -131,7 +131,9 @@ impl Subscriber<'_> {
             self.client.fail(format_args!("{timestamp} follows {:?}", self.position));
         }
         let passed = self.position.map_or(timestamp, |position| position + 1)..timestamp;
-        if let Some(skipped) = self.client.world.model().change_during(&self.relation, &passed) {
+        if let Some(skipped) = self.client.world.model().change_during(&self.relation, &passed)
+            && self.client.world.settings.includes(format_args!("EveryChange"))
+        {
             self.client.fail(format_args!("it was not sent the change at {skipped}"));
         }
         self.position = Some(timestamp);

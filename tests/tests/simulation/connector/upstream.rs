@@ -2,11 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
+use rainstorm_base::time::{Clock as _, Instant};
 use rainstorm_core::connector::Lease;
 use rainstorm_core::connector::upstream::{
     CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape,
@@ -19,6 +21,7 @@ use super::Database;
 use crate::model::Row;
 use crate::settings::Mistake;
 
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(700);
 /// The transaction that [`Mistake::LogSkipsTransaction`] leaves out.
 const SKIPPED_TRANSACTION: usize = 1;
 
@@ -141,6 +144,7 @@ impl Upstream for Database {
             position: number(position),
             tables: tables.len(),
             events: VecDeque::new(),
+            heartbeat_at: Instant::MIN,
         }))
     }
 }
@@ -152,6 +156,7 @@ struct Reader {
     /// The number of subscriptions, all of which are to `orders`.
     tables: usize,
     events: VecDeque<LogEvent>,
+    heartbeat_at: Instant,
 }
 
 impl Reader {
@@ -178,13 +183,15 @@ impl Log for Reader {
     async fn next(&mut self) -> Result<LogEvent> {
         if self.events.is_empty() {
             let position = self.position;
+            let time = Arc::clone(&self.database.world.time);
             tokio::select! {
                 biased;
                 _ = self.log.wait_for(|log| log.len() > position) => {}
-                () = self.database.world.pause(500..900) => {}
+                () = time.sleep_until(self.heartbeat_at) => {}
             }
             self.database.call().await?;
             self.read_transaction();
+            self.heartbeat_at = time.instant() + HEARTBEAT_INTERVAL;
         }
         Ok(self.events.pop_front().expect("an end has been queued"))
     }
