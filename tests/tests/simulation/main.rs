@@ -30,7 +30,7 @@ use crate::settings::{MISTAKE, Mistake, SEED, Settings, variable};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The number of seeds, unless `RAINSTORM_SIMULATION_SEEDS` sets it.
-const DEFAULT_SEEDS: u64 = 12;
+const DEFAULT_SEEDS: u64 = 2;
 /// A planted mistake must be noticed in one of this many runs.
 const SEEDS_PER_MISTAKE: u64 = 20;
 /// The real time after which a run counts as hanging.

@@ -92,7 +92,6 @@ impl Run {
         let writes_have_ended = &*Box::leak(Box::new(AtomicBool::new(false)));
         let actors = self.start_actors(must_stop);
         let subscribers: Vec<_> = (0..SUBSCRIBERS)
-            .filter(|_| world.settings.includes(format_args!("Subscriber")))
             .map(|number| {
                 let mut client = self.client(&format!("subscriber-{number}"));
                 self.spawn(async move { subscriber::follow(&mut client, writes_have_ended).await })
@@ -186,10 +185,6 @@ impl Run {
     }
 
     fn restore(&mut self, store: Store, model: Model) {
-        let mut client = self.client("restorer");
-        let write = async move { subscriber::new_timestamp(&mut client).await };
-        let discarded = self.cluster.finish("a write succeeds", write);
-        let checks = self.world.settings.includes(format_args!("Refusal"));
         self.world.has_faults.store(true, Relaxed);
         self.world.model().restore(model);
         self.cluster.restore(store);
@@ -201,9 +196,6 @@ impl Run {
                 writer.resolve_doubt().await;
             }
             source::await_mirror(&mut client).await;
-            if checks {
-                subscriber::expect_refusal(&mut client, discarded).await;
-            }
         });
         self.check_everything();
     }

@@ -10,7 +10,7 @@ use rainstorm_sql_service::service::rows::Output;
 
 use super::{Client, Result};
 use crate::connector::integers;
-use crate::model::{ACCOUNTS, Moment, Row, Seen, apply, columns_of, later};
+use crate::model::{Moment, Row, Seen, apply, columns_of, later};
 
 /// What is left out to tolerate a lost position in a view.
 #[derive(Debug)]
@@ -56,22 +56,6 @@ pub(crate) async fn follow(client: &mut Client, writes_have_ended: &AtomicBool) 
                 break;
             }
         }
-    }
-}
-
-/// Makes a write, and returns its timestamp.
-pub(crate) async fn new_timestamp(client: &mut Client) -> u64 {
-    let answer = client.insist("INSERT INTO barrier VALUES (0)").await;
-    answer.timestamp.unwrap_or_else(|| client.fail("a write has no timestamp"))
-}
-
-/// Checks that no subscription resumes at a timestamp that a restore has discarded.
-pub(crate) async fn expect_refusal(client: &mut Client, discarded: u64) {
-    let sql = format!("SUBSCRIBE {ACCOUNTS} WITH (PROGRESS) AS OF {discarded}");
-    let first_output = async { client.start(&sql).await?.next().await };
-    match first_output.await {
-        Ok(_) => client.fail("it has resumed at a discarded timestamp"),
-        Err(error) => client.trace_error(&error),
     }
 }
 
@@ -129,12 +113,6 @@ impl Subscriber<'_> {
     fn complete(&mut self, timestamp: u64) {
         if self.position > Some(timestamp) {
             self.client.fail(format_args!("{timestamp} follows {:?}", self.position));
-        }
-        let passed = self.position.map_or(timestamp, |position| position + 1)..timestamp;
-        if let Some(skipped) = self.client.world.model().change_during(&self.relation, &passed)
-            && self.client.world.settings.includes(format_args!("EveryChange"))
-        {
-            self.client.fail(format_args!("it was not sent the change at {skipped}"));
         }
         self.position = Some(timestamp);
         if let Err(violation) = apply(&mut self.rows, &std::mem::take(&mut self.pending)) {

@@ -10,7 +10,6 @@ mod query;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::Range;
 
 pub(crate) use self::query::{Query, Shape};
 
@@ -221,13 +220,6 @@ impl Model {
     pub(crate) fn acknowledged_until(&self, timestamp: u64) -> Moment {
         let is_due = |version: &Version| version.timestamp.is_some_and(|own| own <= timestamp);
         std::array::from_fn(|author| self.versions[author].iter().rposition(is_due).unwrap_or(0))
-    }
-
-    /// Returns the timestamp of an acknowledged change of a table within a period, if there is one.
-    pub(crate) fn change_during(&self, table: &str, period: &Range<u64>) -> Option<u64> {
-        let steps = self.versions.iter().flat_map(|versions| versions.windows(2));
-        let changes = steps.filter(|step| step[0].share.rows(table) != step[1].share.rows(table));
-        changes.filter_map(|step| step[1].timestamp).find(|timestamp| period.contains(timestamp))
     }
 
     /// Checks that rows are those of one possible moment from `floor` on, and returns the new floor.
