@@ -17,6 +17,7 @@ const CRATES: &[&str] = &[
     "cluster/logs",
     "cluster/pipelines",
     "cluster/testing",
+    "tests/interposer",
     "engine/features",
     "engine/core",
     "engine/functions",
