@@ -16,6 +16,8 @@ mod protocol;
 mod connector_of_0_3_0;
 #[path = "../../../tests/compat/programs/literals_of_0_2_0.rs"]
 mod literals_of_0_2_0;
+#[path = "../../../tests/compat/programs/planner_of_0_2_0.rs"]
+mod planner_of_0_2_0;
 
 /// The public Rust paths of 0.1.0 still compile.
 #[allow(unused_imports, deprecated, reason = "the imports are the test")]

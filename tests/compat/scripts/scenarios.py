@@ -643,6 +643,38 @@ class Pipeline(Scenario):
         return checks | {"written": query("SELECT k, SUM(s), COUNT(*) FROM written GROUP BY k")}
 
 
+class Objects(Scenario):
+    """A record with DDL and rows, a history across a replacement, and the error of a view."""
+
+    crashes = True
+    failed = query("SELECT name FROM rainstorm.pipelines WHERE error LIKE '%division by zero%'")
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""SET 'table.sql-dialect' = 'postgres';
+            BEGIN; CREATE TABLE events (id int PRIMARY KEY, n int) APPEND ONLY;
+            CREATE INDEX ON events (n); INSERT INTO events VALUES (1, 1), (2, 2);
+            CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS s FROM events;
+            CREATE MATERIALIZED VIEW ratios AS SELECT id / n AS r FROM events; COMMIT;
+            ALTER MATERIALIZED VIEW total SET HISTORY = INTERVAL '1' DAY;
+            INSERT INTO events VALUES (3, 0), (4, 4)""")
+        cluster.sql("CREATE OR REPLACE MATERIALIZED VIEW total AS SELECT SUM(2 * n) s FROM events")
+        stored = query("SELECT path FROM rainstorm.files WHERE path LIKE '/catalog/_status/%'")
+        wait_until("the error is stored", lambda: "_status" in cluster.run(*stored))
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks()
+
+    def commands(self) -> list[Command]:
+        return [["sql", "-c", "INSERT INTO events VALUES (5, 8); FLUSH"]]
+
+    def settle(self, cluster: Cluster) -> None:
+        wait_until("the view has failed", lambda: "ratios" in cluster.run(*self.failed))
+
+    def final_checks(self) -> dict[str, Command]:
+        checks = {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
+        return checks | {"failed": self.failed}
+
+
 class Iceberg(Scenario):
     """A catalog, a suspended upsert sink that has gained a column, and a view of its table."""
 
@@ -920,6 +952,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
         Pipeline("pipeline"),
+        Objects("objects"),
         Iceberg("iceberg"),
         Grants("grants"),
         Views("views"),
