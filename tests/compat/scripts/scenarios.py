@@ -662,7 +662,7 @@ class Objects(Scenario):
         wait_until("the error is stored", lambda: "_status" in cluster.run(*stored))
 
     def stored_checks(self) -> dict[str, Command]:
-        return self.final_checks()
+        return self.final_checks() | {"failed": self.failed}
 
     def commands(self) -> list[Command]:
         return [["sql", "-c", "INSERT INTO events VALUES (5, 8); FLUSH"]]
@@ -671,8 +671,7 @@ class Objects(Scenario):
         wait_until("the view has failed", lambda: "ratios" in cluster.run(*self.failed))
 
     def final_checks(self) -> dict[str, Command]:
-        checks = {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
-        return checks | {"failed": self.failed}
+        return {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
 
 
 class Iceberg(Scenario):
