@@ -19,6 +19,10 @@ fn add_facts(facts: &mut Facts, path: &str, value: &Value) {
             facts.insert(path.to_owned());
             for (key, field) in fields.iter().filter(|(key, _)| !is_prose(key)) {
                 add_facts(facts, &format!("{path} {key}"), field);
+                // A parameter that gains an alternative still accepts what it did.
+                if key == "anyOf" && path.contains(" parameters ") {
+                    add_facts(facts, path, field);
+                }
             }
         }
         Value::Array(elements) => {
