@@ -52,13 +52,15 @@ pub(crate) async fn attempt(
     ended(command.spawn().unwrap()).await.success().map_err(|error| format!("{words:?}: {error}"))
 }
 
-/// Lists the jobs without the test's own queries, which fail until a job has written their table.
+/// Lists the jobs without the test's own queries, which fail until a job has written their table,
+/// and without that of the view `failing`, whose error an item stores.
 ///
 /// # Panics
 /// If a job has failed or is suspended.
 pub(crate) async fn jobs(cluster: &Cluster) -> Result<Vec<Value>, String> {
     let mut jobs = json_lines(&attempt(cluster, &["jobs", "--format", "json"]).await?);
-    jobs.retain(|job| !job["name"].as_str().unwrap().starts_with("query-"));
+    let may_fail = |name: &str| name.starts_with("query-") || name.starts_with("view-failing-");
+    jobs.retain(|job| !may_fail(job["name"].as_str().unwrap()));
     for job in &jobs {
         assert!(job["state"] != "failed" && job["state"] != "suspended", "{job}");
     }

@@ -654,7 +654,7 @@ class Objects(Scenario):
             BEGIN; CREATE TABLE events (id int PRIMARY KEY, n int) APPEND ONLY;
             CREATE INDEX ON events (n); INSERT INTO events VALUES (1, 1), (2, 2);
             CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS s FROM events;
-            CREATE MATERIALIZED VIEW ratios AS SELECT id / n AS r FROM events; COMMIT;
+            CREATE MATERIALIZED VIEW failing AS SELECT id / n AS r FROM events; COMMIT;
             ALTER MATERIALIZED VIEW total SET HISTORY = INTERVAL '1' DAY;
             INSERT INTO events VALUES (3, 0), (4, 4)""")
         cluster.sql("CREATE OR REPLACE MATERIALIZED VIEW total AS SELECT SUM(2 * n) s FROM events")
@@ -668,7 +668,7 @@ class Objects(Scenario):
         return [["sql", "-c", "INSERT INTO events VALUES (5, 8); FLUSH"]]
 
     def settle(self, cluster: Cluster) -> None:
-        wait_until("the view has failed", lambda: "ratios" in cluster.run(*self.failed))
+        wait_until("the view has failed", lambda: "failing" in cluster.run(*self.failed))
 
     def final_checks(self) -> dict[str, Command]:
         return {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
