@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use rainstorm_core::connector::maintenance::RetainedCheckpoints;
 use rainstorm_core::connector::{Divisible, Sink, Source, Split, SplitState};
 use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_core::testing::{rows_as_text, schema};
 use rainstorm_core::{Epoch, Error, JobId, OperatorId};
 use rainstorm_table::commit::snapshot::Snapshot;
 use rainstorm_table::compaction::keyed::input::Inputs;
@@ -18,7 +19,6 @@ use rainstorm_table::compaction::keyed::{KeyedRequest, KeyedTable};
 use rainstorm_table::compaction::{Policy, Request, run};
 use rainstorm_table::retained_checkpoints::WriterCheckpoints;
 use rainstorm_table::table_root::TableRoot;
-use rainstorm_core::testing::{rows_as_text, schema};
 
 use crate::FilesystemSource;
 use crate::source::testing::read_split;

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rainstorm_core::connector::{ConnectorContext, Sink, Source, Split};
+use rainstorm_core::testing::schema;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Generation, JobId, Result};
 use rainstorm_table::commit::log::Entry;
@@ -16,7 +17,6 @@ use rainstorm_table::commit::snapshot::{Edit, Snapshot};
 use rainstorm_table::compaction::{Compacted, Policy, Request, run};
 use rainstorm_table::options::Options;
 use rainstorm_table::table_root::TableRoot;
-use rainstorm_core::testing::schema;
 
 use crate::FilesystemSource;
 use crate::source::testing::read_split;

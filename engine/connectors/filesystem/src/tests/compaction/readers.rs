@@ -1,11 +1,11 @@
 //! Tests of jobs that read a table while it is compacted.
 
 use rainstorm_core::connector::{Divisible, Read, Source, Split, SplitState};
+use rainstorm_core::testing::rows_as_text;
 use rainstorm_table::commit::log::{CommitLog, Since};
 use rainstorm_table::commit::packs::CommitRange;
 use rainstorm_table::commit::record::Reason;
 use rainstorm_table::commit::snapshot::Edit;
-use rainstorm_core::testing::rows_as_text;
 
 use super::{commit, compact, numbers, ranked_splits, read, snapshot, source, sweep, tables};
 use crate::source::position::Position;

@@ -10,11 +10,11 @@ use proptest::prelude::*;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};
 use rainstorm_core::storage::Storage;
+use rainstorm_core::testing::rows_as_text;
 use rainstorm_core::time::{Clock, SimulatedClock};
 use rainstorm_formats::RECORD_BYTES_MAX;
 use rainstorm_table::options::Options;
 use rainstorm_table::table_root::TableRoot;
-use rainstorm_core::testing::rows_as_text;
 
 use super::LogFollower;
 use crate::FilesystemSource;
