@@ -29,15 +29,18 @@ async fn await_state(cluster: &Cluster, name: &str, state: &str) {
     eventually(&query, async || cluster.attempt(&query).await.stdout.find(state)).await;
 }
 
-/// Waits until a node has threads of this name, or has none.
-async fn await_threads(cluster: &Cluster, node: &str, name: &str, exist: bool) {
+/// Waits until a node's threads of this name compute, or until none does. The threads that wait for
+/// the next short query sleep. A computing thread can sleep for a moment, so several samples must agree.
+async fn await_threads(cluster: &Cluster, node: &str, name: &str, compute: bool) {
+    const SAMPLES: usize = 5;
     let tasks = format!("/proc/{}/task", cluster.running[node].id().unwrap());
-    loop {
+    let running = format!("({name}) R");
+    let mut agreeing = 0;
+    while agreeing < SAMPLES {
         let threads = std::fs::read_dir(&tasks).unwrap().flatten();
-        let mut names = threads.flat_map(|it| std::fs::read_to_string(it.path().join("comm")));
-        if names.any(|found| found.trim() == name) == exist {
-            return;
-        }
+        let mut states = threads.flat_map(|it| std::fs::read_to_string(it.path().join("stat")));
+        let is_computing = states.any(|state| state.contains(&running));
+        agreeing = if is_computing == compute { agreeing + 1 } else { 0 };
         cluster.output(&["jobs"]).await;
     }
 }
