@@ -88,6 +88,26 @@ def test_adbc_and_polars(url):
     assert frame.to_dict(as_series=False) == rows
 
 
+@pytest.mark.parametrize("count", [3, 100_000], ids=["inline", "staged"])
+def test_copy_sees_the_definitions_of_its_transaction(connection, count):
+    def copy(suffix, start):
+        with connection.cursor().copy("COPY items FROM STDIN") as rows:
+            rows.write("".join(f"{n}\tsome name{suffix}\n" for n in range(start, start + count)))
+
+    with connection.transaction(force_rollback=True):
+        connection.execute("CREATE TABLE items (id int PRIMARY KEY, name text)")
+        copy("", 0)
+        assert connection.execute("SELECT count(*) FROM items").fetchone() == (count,)
+    with connection.transaction():
+        connection.execute("CREATE TABLE items (id int PRIMARY KEY, name text)")
+        copy("", 0)
+    with connection.transaction():
+        connection.execute("ALTER TABLE items ADD COLUMN size int")
+        copy("\t2", count)
+    totals = connection.execute("SELECT count(*), sum(size) FROM items").fetchone()
+    assert totals == (2 * count, 2 * count)
+
+
 @pytest.mark.parametrize("protocol", ["simple", "prepared"])
 def test_the_standard_transaction_of_pgbench(url, connection, protocol):
     connection.execute(PGBENCH)

@@ -117,7 +117,7 @@ impl ScriptPlanner {
             return self.plan_or_restore(Session::default(), request, Some(name)).await;
         }
         if request.session.is_empty() {
-            return self.plan_standalone(request).await;
+            return self.plan_standalone(transaction, request).await;
         }
         let seen = self.seen_by(transaction).await?;
         let own = self.sessions.begin(&request.session)?;
@@ -201,14 +201,21 @@ impl ScriptPlanner {
     }
 
     /// Plans a script that has no session. It reads the catalog, but needs none if it is
-    /// self-contained.
-    async fn plan_standalone(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
-        let shared = self.catalog.snapshot().await;
+    /// self-contained. The script of a COPY has a transaction, and sees its definitions.
+    async fn plan_standalone(
+        &self,
+        transaction: Option<&str>,
+        request: &ExecuteRequest,
+    ) -> Result<Planned, Stop> {
+        let seen = self.seen_by(transaction).await;
         let mut session = Session::default();
-        if let Ok(shared) = &shared {
-            session.catalog.inherit(&shared.catalog);
+        if let Ok(seen) = &seen {
+            session.catalog.inherit(&seen.snapshot.catalog);
         }
-        match (self.plan_or_restore(session, request, None).await, shared) {
+        match (self.plan_or_restore(session, request, None).await, seen) {
+            (Ok(planned), Ok(Seen { uncommitted, conflict, .. })) => {
+                Ok(Planned { uncommitted, conflict, ..planned })
+            }
             (Err(Stop::Failed(mut failed)), Err(unreadable)) => {
                 for error in &mut failed.sql_errors {
                     error.help = unreadable.to_string();
