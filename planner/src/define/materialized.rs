@@ -1,6 +1,7 @@
 //! Derives the table and the record of a materialized view from its query.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
@@ -86,10 +87,11 @@ impl Definer<'_> {
         let unchecked = Definer { checked: false, ..*self };
         let mut table =
             unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
-        table.set_external_tables(&infer::take_external());
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
-        Ok(MaterializedView::new(table, create.query_sql.clone(), record))
+        let mut view = MaterializedView::new(table, create.query_sql.clone(), record);
+        Arc::make_mut(&mut view.table).set_external_tables(&infer::take_external());
+        Ok(view)
     }
 
     /// Returns the layout that a view would get if it were created now.
