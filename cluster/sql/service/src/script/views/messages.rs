@@ -56,7 +56,7 @@ impl Noted {
             ("retractions of expired rows were dropped", progress.expired_retractions),
             ("keys had several rows, of which the last was kept", progress.crowded_keys),
         ] {
-            // A restart takes the counts back to those of its checkpoint.
+            // A restart restores the counts of its checkpoint.
             let known = self.counts.entry(message).or_default();
             if count > *known {
                 *known = count;
