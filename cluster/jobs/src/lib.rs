@@ -40,3 +40,7 @@ pub use self::manager::message::{
     Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
 pub use self::manager::{JobManager, worker_loss};
+
+// The tests plan queries over tables of this connector.
+#[cfg(test)]
+use rainstorm_filesystem as _;
