@@ -110,11 +110,16 @@ impl TableDefinition {
         }
     }
 
-    /// Changes the details of a materialized view or a sink. Any other table stays as it is.
+    /// Changes the details of a materialized view or a sink.
+    ///
+    /// # Panics
+    ///
+    /// If it is any other table, which would lose the change.
     pub fn change_view(&mut self, change: impl FnOnce(&mut ViewDetails)) {
-        if let TableKind::Materialized(view) | TableKind::Sink { view, .. } = &mut self.kind {
-            change(Arc::make_mut(view));
-        }
+        let (TableKind::Materialized(view) | TableKind::Sink { view, .. }) = &mut self.kind else {
+            panic!("'{}' is not a materialized view or a sink", self.name);
+        };
+        change(Arc::make_mut(view));
     }
 
     /// Returns whether its PRIMARY KEY is enforced.

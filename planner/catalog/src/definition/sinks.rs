@@ -104,11 +104,15 @@ impl TableDefinition {
     }
 
     /// Makes a materialized view a sink, or gives a sink another target.
+    ///
+    /// # Panics
+    ///
+    /// If it is any other table.
     pub fn set_sink_target(&mut self, target: &SinkTarget) {
-        if let TableKind::Materialized(view) | TableKind::Sink { view, .. } = &self.kind {
-            self.kind =
-                TableKind::Sink { view: Arc::clone(view), target: Arc::new(target.clone()) };
-        }
+        let (TableKind::Materialized(view) | TableKind::Sink { view, .. }) = &self.kind else {
+            panic!("'{}' is not a materialized view or a sink", self.name);
+        };
+        self.kind = TableKind::Sink { view: Arc::clone(view), target: Arc::new(target.clone()) };
     }
 
     /// Returns whether it is the table into which the job of a sink inserts.
