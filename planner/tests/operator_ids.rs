@@ -9,6 +9,8 @@ use rainstorm_core::graph::{JobGraph, Node, hash_of, structural_ids};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{ClockRef, SystemClock};
 use rainstorm_core::{OperatorId, connector};
+// It links the connectors that the queries name.
+use rainstorm_engine as _;
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;

@@ -28,12 +28,9 @@ pub struct MaterializedView {
 
 impl MaterializedView {
     pub fn new(mut table: TableDefinition, query: String, record: Materialization) -> Self {
-        if table.is_materialized_view() {
-            table.change_view(|view| view.query.clone_from(&query));
-        } else {
-            table.kind = TableKind::Materialized(Arc::new(ViewDetails::new(&query, &record)));
-        }
-        Self { table: Arc::new(table.with_materialization(&record)), query, record }
+        table = table.with_materialization(&record);
+        table.change_view(|view| view.query.clone_from(&query));
+        Self { table: Arc::new(table), query, record }
     }
 
     /// Returns the view with another record.
@@ -230,10 +227,14 @@ impl TableDefinition {
         name
     }
 
-    /// Returns a copy with another record, and with the path of the build that this one serves.
+    /// Returns a copy with another record, and with the path of the build that this one serves. A plain
+    /// table becomes a view without a query.
     #[must_use]
     pub fn with_materialization(&self, record: &Materialization) -> Self {
         let (mut table, mut record) = (self.clone(), record.clone());
+        if !table.is_materialized_view() {
+            table.kind = TableKind::Materialized(Arc::new(ViewDetails::new("", &record)));
+        }
         let build = record.served.unwrap_or(record.build);
         table.adopt_layout(&mut record, build);
         let served = record.build_name(build);
