@@ -25,7 +25,8 @@ use rainstorm_relation::{Part, trimmed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::state::record::{Record, Summary, VERSION_4};
+use crate::state::record::{Record, VERSION_4};
+use crate::state::summary::Summary;
 
 const FORMAT: Format = Format::new("timeline", VERSION_4);
 /// The smallest alignment of buffers that Arrow IPC allows.

@@ -7,6 +7,7 @@
 //! - `caching`: reads relations through the keyed store, and keeps that current
 //! - `catalog`: commits the changes of the catalog
 //! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
+//! - `cursors`: the places of the jobs that follow relations
 //! - `past_columns`: which columns of a relation can be read from its earlier versions
 //! - `position`: names the relation and the incarnation of the cluster that a timestamp belongs to
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
@@ -22,6 +23,7 @@
 
 mod caching;
 mod catalog;
+mod cursors;
 mod encoding;
 mod files;
 mod follow;
@@ -53,6 +55,7 @@ pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
 pub use self::caching::{Probe, stored_bytes, with_uncommitted};
 pub use self::catalog::{WithCatalog, stored_catalog};
+pub use self::cursors::{HeldCursor, Needed};
 pub use self::follow::Follower;
 pub use self::history::HistoryStatus;
 pub use self::mirrors::MirrorWrite;

@@ -22,7 +22,8 @@ use rainstorm_core::{Error, Result};
 use rainstorm_sdfs::{FsError, FsErrorKind, using_reserve};
 
 use crate::encoding::{self, Document, decode_object, encode};
-use crate::state::record::{Record, Summary};
+use crate::state::record::Record;
+use crate::state::summary::Summary;
 
 const DIRECTORY: &str = "catalog/_timeline";
 /// How many records are read at once.

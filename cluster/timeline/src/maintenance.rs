@@ -17,7 +17,7 @@ use crate::files::Alone;
 use crate::state::State;
 use crate::state::record::Entry;
 use crate::state::relation::{Handle, Relation, Run};
-use crate::timeline::{Timeline, on_thread};
+use crate::timeline::{Followers, Timeline, on_thread};
 
 /// The shortest time between two rounds, and that while something is waiting to become due.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -35,7 +35,7 @@ const MEMORY_BYTES: u64 = 64 << 20;
 /// The changes of a table are also written once it has been quiet or unwritten for this long.
 const QUIET: Duration = Duration::from_secs(2);
 const AGE: Duration = Duration::from_secs(30);
-/// How many bytes of changes are kept for a subscriber or a stopped view, and for a slow view.
+/// How many bytes of changes are kept for a subscriber or a stopped reader, and for a slow view or job.
 const STOPPED_BYTES: u64 = 1 << 30;
 const SLOW_BYTES: u64 = 16 << 30;
 /// When files get the round of compaction that deletes those that an earlier round has replaced.
@@ -58,6 +58,8 @@ struct Notes {
     second_round: Option<Duration>,
     /// Whether a job follows its files.
     is_followed: bool,
+    /// The earliest position that is held for a running job.
+    running_cursor: Option<Timestamp>,
     /// When it may be tried again after an error.
     retry: Duration,
     /// The sizes of all its changes and of the unstored ones, and what they were computed from.
@@ -112,8 +114,8 @@ impl Timeline {
         let (mut notes, mut compactions) = (BTreeMap::<String, Notes>::new(), JoinSet::new());
         let clock = Arc::clone(&self.context.clock);
         loop {
-            let (started, followed) = (self.elapsed(), self.file_followers.urls());
-            let plan = plan(&mut self.shared().state, &mut notes, &followed, started);
+            let started = self.elapsed();
+            let plan = plan(&mut self.shared().state, &mut notes, &self.followers, started);
             for (handle, relation, work) in plan.work {
                 let done = Box::pin(self.perform(&handle, &relation, work)).await;
                 let notes = notes.entry(handle.url.clone()).or_default();
@@ -275,9 +277,10 @@ struct Plan {
 fn plan(
     state: &mut State,
     notes: &mut BTreeMap<String, Notes>,
-    followed: &BTreeSet<String>,
+    followers: &Followers,
     now: Duration,
 ) -> Plan {
+    let (followed, running) = (followers.files.names(), followers.cursors.names());
     notes.retain(|url, _| state.relations.contains_key(url));
     let (mut plan, mut unused, mut in_memory) = (Plan::default(), Vec::new(), Vec::new());
     for (url, relation) in &state.relations {
@@ -301,6 +304,9 @@ fn plan(
         }
         let sizes = notes.sizes_of(relation);
         notes.is_followed = followed.contains(url);
+        let cursors = stored.cursors.iter().filter(|(name, _)| running.contains(*name));
+        let positions = cursors.filter_map(|(_, it)| it.range(stored.lost_until..).next());
+        notes.running_cursor = positions.min().copied();
         let has_unstored = relation.unstored().next().is_some() && !stored.definition.is_log;
         notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
         let has_replaced = relation.bases.len() > 1;
@@ -365,14 +371,20 @@ fn work_of(
     // A compaction deletes replaced files in the end, so no new statement may choose them.
     let has_old_files = notes.replaced_since.is_some_and(|since| now >= since + AGE);
     let merge = (is_long || is_heavy || has_read_files || has_old_files).then_some(Work::Merge);
-    lost_until(state, relation, all.bytes - unstored.bytes).map(Work::Lose).or(merge)
+    lost_until(state, relation, notes, all.bytes - unstored.bytes).map(Work::Lose).or(merge)
 }
 
 /// Returns the timestamp up to which changes are dropped, if too many are kept for one reader.
-fn lost_until(state: &State, relation: &Relation, kept_bytes: u64) -> Option<Timestamp> {
+fn lost_until(
+    state: &State,
+    relation: &Relation,
+    notes: &Notes,
+    kept_bytes: u64,
+) -> Option<Timestamp> {
     let readers = (kept_bytes > STOPPED_BYTES).then(|| state.readers(relation.id))?;
     let views = readers.into_iter().map(|(view, at)| (at, state.schedule.has_job(view)));
     let positions = views.chain(relation.followed_at().map(|at| (at, false)));
+    let positions = positions.chain(notes.running_cursor.map(|at| (at, true)));
     let positions: Vec<_> = positions.filter(|(at, _)| *at >= relation.stored.lost_until).collect();
     let first = relation.stored.changes.front()?;
     let waiting: Vec<_> = positions.into_iter().filter(|(at, _)| *at < first.at).collect();
@@ -392,8 +404,9 @@ mod tests {
 
     use super::*;
     use crate::simulation::model::definition;
-    use crate::state::record::{Record, Summary};
+    use crate::state::record::Record;
     use crate::state::relation::Position;
+    use crate::state::summary::Summary;
 
     fn apply(state: &mut State, url: &str, entry: Entry) {
         let (at, entries) = (state.schedule.begin_record(0), vec![(url.to_owned(), entry)]);
@@ -413,7 +426,7 @@ mod tests {
     }
 
     fn work(state: &mut State, notes: &mut BTreeMap<String, Notes>, seconds: u64) -> Option<Work> {
-        let plan = plan(state, notes, &BTreeSet::new(), Duration::from_secs(seconds));
+        let plan = plan(state, notes, &Followers::default(), Duration::from_secs(seconds));
         plan.work.first().map(|(_, _, work)| *work)
     }
 
@@ -430,6 +443,20 @@ mod tests {
         let relation = state.register(&table);
         assert!(!relation.stored.can_follow(position.changed));
         assert_eq!((relation.followed_at().count(), relation.readable_from()), (0, until));
+    }
+
+    #[test]
+    fn a_cursor_keeps_more_changes_while_its_job_runs() {
+        let (table, followers) = (definition("t"), Followers::default());
+        let mut state = flushed(&table, STOPPED_BYTES + 1);
+        let until = state.schedule.now();
+        let positions = vec![Timestamp::default()];
+        apply(&mut state, table.url(), Entry::Hold { cursor: "job".to_owned(), positions });
+        let running = followers.cursors.add("job");
+        let mut planned = || plan(&mut state, &mut BTreeMap::new(), &followers, WAIT).work;
+        assert!(planned().is_empty());
+        drop(running);
+        assert!(planned()[0].2 == Work::Lose(until));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::log::superseded;
-use crate::timeline::{FileFollowers, IsUpgrading, Timeline};
+use crate::timeline::{Followers, IsUpgrading, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
 pub struct Opener {
@@ -19,7 +19,7 @@ pub struct Opener {
     term: u64,
     is_upgrading: IsUpgrading,
     timeline: OnceCell<Arc<Timeline>>,
-    file_followers: Arc<FileFollowers>,
+    followers: Arc<Followers>,
     /// Runs the timeline's tasks, whichever thread opens it.
     runtime: Handle,
     stopped: CancellationToken,
@@ -50,7 +50,7 @@ impl Opener {
             term,
             is_upgrading: Arc::new(is_upgrading),
             timeline: OnceCell::new(),
-            file_followers: Arc::default(),
+            followers: Arc::default(),
             runtime: Handle::current(),
             stopped: CancellationToken::new(),
         })
@@ -72,7 +72,7 @@ impl Opener {
                     &this.context,
                     this.term,
                     &this.is_upgrading,
-                    &this.file_followers,
+                    &this.followers,
                     &this.stopped,
                 )
             };
@@ -90,7 +90,12 @@ impl Opener {
     /// Has the changes of a relation written to its files at once, for as long as the result is kept.
     /// A job that follows the files needs that.
     pub fn follow_files(&self, url: &str) -> Arc<()> {
-        self.file_followers.add(url)
+        self.followers.files.add(url)
+    }
+
+    /// Marks a cursor as that of a running job, for as long as the result is kept.
+    pub fn use_cursor(&self, name: &str) -> Arc<()> {
+        self.followers.cursors.add(name)
     }
 
     /// Stops the timeline, because the master no longer leads.

@@ -171,9 +171,13 @@ impl Timeline {
     /// # Errors
     /// `External` if the job must restart from its last checkpoint.
     pub async fn answer(self: &Arc<Self>, request: Request) -> Result<Reply> {
-        let (Request::Snapshot { url, .. }
-        | Request::Changes { url, .. }
-        | Request::Tail { url, .. }) = &request;
+        let url = match &request {
+            Request::Follow { after, name } => return Box::pin(self.advance(after, name)).await,
+            Request::Flush { url } => return Box::pin(self.flush_versions(url)).await,
+            Request::Snapshot { url, .. }
+            | Request::Changes { url, .. }
+            | Request::Tail { url, .. } => url,
+        };
         if let Request::Tail { next_row, until: None, .. } = request {
             self.await_row(url, next_row).await?;
         }
@@ -192,6 +196,19 @@ impl Timeline {
             *parts = Part::coalesce(std::mem::take(parts));
         }
         Ok(reply)
+    }
+
+    /// Writes the changes of a relation to its files, and replies with the timestamp of the last.
+    async fn flush_versions(self: &Arc<Self>, url: &str) -> Result<Reply> {
+        let relation = self.current(url).ok_or_else(|| dropped(url))?;
+        let handle = self.load(&relation).await?;
+        let (changed, has_unstored) =
+            self.with(&handle.url, |it| (it.stored.changed, it.unstored().next().is_some()))?;
+        // A statement that holds the files may be waiting for this tick.
+        if has_unstored {
+            self.flush(&relation).await?;
+        }
+        Ok(Reply::Changes { parts: Vec::new(), changed })
     }
 
     /// Registers an `http` table. If its next row will have this offset, it waits some time for that.
@@ -281,6 +298,7 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
             });
             Reply::Tail { changes: later.cloned().collect(), end_row }
         }
+        Request::Follow { .. } | Request::Flush { .. } => return None,
     })
 }
 

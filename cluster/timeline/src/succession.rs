@@ -105,13 +105,14 @@ impl Timeline {
         Some(Arc::clone(&relations.get(&predecessor.url)?.stored.definition))
     }
 
-    /// Returns whether a relation has been replaced, and a view, a subscriber or a history still needs its rows.
+    /// Returns whether a relation has been replaced, and a view, a job, a subscriber or a history still needs it.
     pub fn is_still_read(&self, url: &str) -> bool {
         let state = &self.shared().state;
         let both = state.relations.get(url).zip(state.successor(url).and(state.current(url)));
         let Some((old, new)) = both else { return false };
         let reads_old = |at| new.stored.predecessor_at(at).is_some_and(|it| it.url == url);
         old.followers.values().any(|follower| follower.is_eager)
+            || !old.stored.cursors.is_empty()
             || state.readers(new.id).into_iter().any(|(_, at)| reads_old(at))
             || self.versions(state, new).iter().any(|version| version.relation.id == old.id)
     }

@@ -45,7 +45,7 @@ pub struct Timeline {
     is_upgrading: IsUpgrading,
     uses_version_4: AtomicBool,
     pub(crate) keyed: KeyedStore,
-    pub(crate) file_followers: Arc<FileFollowers>,
+    pub(crate) followers: Arc<Followers>,
     recent_writes: RecentWrites,
     started: Instant,
     shared: Mutex<Shared>,
@@ -64,19 +64,28 @@ impl std::fmt::Debug for Timeline {
     }
 }
 
-/// The directories whose files running jobs follow, each with a token that those jobs hold.
+/// What the running jobs follow.
 #[derive(Debug, Default)]
-pub(crate) struct FileFollowers(Mutex<BTreeMap<String, Weak<()>>>);
+pub(crate) struct Followers {
+    /// The URLs of the directories whose files they follow.
+    pub(crate) files: Tokens,
+    /// The names of their cursors.
+    pub(crate) cursors: Tokens,
+}
 
-impl FileFollowers {
-    pub(crate) fn add(&self, url: &str) -> Arc<()> {
+/// A set of names, each of which lasts while somebody holds its token.
+#[derive(Debug, Default)]
+pub(crate) struct Tokens(Mutex<BTreeMap<String, Weak<()>>>);
+
+impl Tokens {
+    pub(crate) fn add(&self, name: &str) -> Arc<()> {
         let mut tokens = lock(&self.0);
-        let token = tokens.get(url).and_then(Weak::upgrade).unwrap_or_default();
-        tokens.insert(url.to_owned(), Arc::downgrade(&token));
+        let token = tokens.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        tokens.insert(name.to_owned(), Arc::downgrade(&token));
         token
     }
 
-    pub(crate) fn urls(&self) -> BTreeSet<String> {
+    pub(crate) fn names(&self) -> BTreeSet<String> {
         let mut tokens = lock(&self.0);
         tokens.retain(|_, token| token.strong_count() > 0);
         tokens.keys().cloned().collect()
@@ -112,7 +121,7 @@ impl Timeline {
         context: &ConnectorContext,
         term: u64,
         is_upgrading: &IsUpgrading,
-        file_followers: &Arc<FileFollowers>,
+        followers: &Arc<Followers>,
         stopped: &CancellationToken,
     ) -> Result<Arc<Self>> {
         let log = Log::new(store, &context.clock);
@@ -127,7 +136,7 @@ impl Timeline {
             is_upgrading: Arc::clone(is_upgrading),
             uses_version_4: AtomicBool::new(summary.version >= VERSION_4),
             keyed: KeyedStore::default(),
-            file_followers: Arc::clone(file_followers),
+            followers: Arc::clone(followers),
             recent_writes: RecentWrites::default(),
             started: context.clock.instant(),
             shared: Mutex::new(Shared {
@@ -401,6 +410,7 @@ fn frees_space(entry: &Entry) -> bool {
         Entry::Define { .. }
             | Entry::Absorb { parts: None, .. }
             | Entry::Lose { .. }
+            | Entry::Release { .. }
             | Entry::Drop
             | Entry::Catalog { frees_space: true, .. }
     )

@@ -4,8 +4,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_core::Result;
-use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::timeline::{Cursor, Timestamp};
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::change::Change;
@@ -31,6 +32,19 @@ pub enum Request {
         after: Timestamp,
         /// The tick.
         until: Timestamp,
+    },
+    /// What a job lacks: the newest rows, or the changes after its cursor. The reply waits some seconds for
+    /// a change, and is `Snapshot`, `Changes` or `Replaced`.
+    Follow {
+        /// The cursor of the job, or that of the job whose savepoint it starts from.
+        after: Cursor,
+        /// The name under which the place after the reply is held.
+        name: String,
+    },
+    /// Has its changes written to its files. The reply is `Changes`, without any parts.
+    Flush {
+        /// The relation.
+        url: String,
     },
     /// The recent rows of an `http` table.
     Tail {
@@ -87,3 +101,15 @@ pub trait TimelineClient: Debug + Send + Sync {
 /// The extension of a node's storage that leads to the timeline.
 #[derive(Debug, Clone)]
 pub struct TimelineLink(pub Arc<dyn TimelineClient>);
+
+impl TimelineLink {
+    /// Returns the link with which a source follows a relation.
+    pub(crate) fn of(context: &ConnectorContext, relation: &str) -> Result<Self> {
+        let link = context.storage.extension::<Self>().cloned();
+        link.ok_or_else(|| Error::Invalid(format!("only a cluster can follow '{relation}'")))
+    }
+}
+
+pub(crate) fn unexpected_reply() -> Error {
+    Error::Internal("an unexpected reply".to_owned())
+}

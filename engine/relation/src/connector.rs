@@ -1,22 +1,33 @@
 //! Adds the sources and the sink of managed relations to the connector `filesystem`.
 
 use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Following, ManagedScan, Reads};
 use rainstorm_core::connector::{ConnectorContext, SinkRef, SourceRef, Split};
 use rainstorm_core::graph::{SinkSpec, SourceSpec};
 use rainstorm_filesystem::relations::{ManagedRelations, Registration};
 
+use super::cursor::cursor_source;
+use super::following::Scan;
 use super::scan::source::{pin_files, rows_source};
 use super::sink::view_sink;
 use super::ticked::ticked_source;
+use super::versions::versions_source;
 
 struct Relations;
 
 impl ManagedRelations for Relations {
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<Option<SourceRef>> {
-        match ticked_source(spec, context) {
-            Some(source) => Ok(Some(source)),
-            None => rows_source(spec, context),
-        }
+        let Some(ManagedScan { relation, reads, .. }) = ManagedScan::of(&spec.options)? else {
+            return Ok(None);
+        };
+        Ok(Some(match reads {
+            Reads::Ticks(Following::Versions) => versions_source(spec, relation, context)?,
+            Reads::Ticks(following) => ticked_source(Scan::new(spec, relation, following, context)),
+            Reads::Cursor => {
+                cursor_source(spec, Scan::new(spec, relation, Following::Changes, context))?
+            }
+            _ => return rows_source(spec, context),
+        }))
     }
 
     fn pin_files(

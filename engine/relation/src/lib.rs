@@ -7,12 +7,16 @@
 //! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
 //! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
-//! - `ticked`, `updates`, `sink`: the managed inputs and the output of a view
+//! - `following`, `updates`: read the leader's replies
+//! - `ticked`, `versions`, `sink`: the managed inputs and the output of a view
+//! - `cursor`: the source of a job that follows a relation
 //! - `connector`: adds these sources and the sink to the connector `filesystem`
 
 mod change;
 mod client;
 mod connector;
+mod cursor;
+mod following;
 mod part;
 mod replaced;
 mod rows;
@@ -24,10 +28,12 @@ mod stored;
 mod tests;
 mod ticked;
 mod updates;
+mod versions;
 mod writer;
 
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
+pub use self::cursor::cursor_of;
 pub use self::part::{ChangeFile, Part};
 pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;

@@ -15,7 +15,7 @@ use rainstorm_core::{Error, Result};
 /// The number of deletions in one batch.
 const BATCH_ROWS: usize = 8192;
 
-/// The retractions of one tick that have yet to be emitted. The join holds the same rows.
+/// The retractions of one reply that have yet to be emitted. The join holds the same rows.
 pub(super) struct Updates {
     key: Vec<usize>,
     /// Whether the old row of an update is left out.

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::timeline::{Definition, Following, Reads};
+use rainstorm_core::semantics::SemanticsVersion;
 
 use super::Binder;
+use crate::infer::choose;
 use crate::inspect::describe;
-use crate::settings::TimelineUse;
+use crate::settings::{Cursors, TimelineUse};
 
 /// What a query reads of its managed relations, unless it is the query of a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +33,7 @@ impl Binder<'_> {
         let Some(reads) = self.reads(&stored, &relation) else { return plain() };
         let changes = match reads {
             Reads::Rows => !relation.key.is_empty(),
-            other => other == Reads::Ticks(Following::Changes),
+            other => other.has_weights(),
         };
         if changes && !self.versioned.contains(&table.name) {
             // A row of any age can change, so no window may close.
@@ -51,19 +53,38 @@ impl Binder<'_> {
             let is_followed = is_view && !describe(&hinted).ok()?.bounded;
             return Some(if is_followed { Reads::Ticks(Following::Offsets) } else { Reads::Rows });
         }
+        let is_versioned = self.versioned.contains(&table.name);
         if is_view {
-            let following =
-                if table.is_mutable() { Following::Changes } else { Following::Insertions };
-            let needs_versions = table.has_versions() && self.versioned.contains(&table.name);
-            return (!table.has_metadata() && !needs_versions).then_some(Reads::Ticks(following));
+            let following = match (is_versioned && table.has_versions(), table.is_mutable()) {
+                _ if table.has_metadata() => return None,
+                (true, _) => self.ticks_versions().then_some(Following::Versions)?,
+                (false, true) => Following::Changes,
+                (false, false) => Following::Insertions,
+            };
+            return Some(Reads::Ticks(following));
         }
         // A lookup join may read the table again and again.
-        let is_reloaded = hinted.implementation()?.lookups().answers_lookups(&hinted.options);
-        if is_reloaded || !describe(&hinted).ok()?.bounded {
+        if hinted.implementation()?.lookups().answers_lookups(&hinted.options) {
             return None;
         }
-        let needs_versions = !relation.key.is_empty() && self.versioned.contains(&table.name);
+        if !describe(&hinted).ok()?.bounded {
+            let has_cursor = match self.context.session.settings.cursors {
+                Cursors::None => false,
+                Cursors::Mutable => table.is_mutable(),
+                Cursors::All => table.is_mutable() || !table.constraints.is_append_only,
+            };
+            let needs_files = table.has_metadata()
+                || is_versioned && (table.has_versions() || relation.key.is_empty());
+            return (has_cursor && !needs_files).then_some(Reads::Cursor);
+        }
+        let needs_versions = !relation.key.is_empty() && is_versioned;
         let needs_files = self.scans == Scans::Files || needs_versions || table.has_metadata();
         Some(if needs_files { Reads::Files } else { Reads::Rows })
+    }
+
+    /// Returns whether a view reads its versioned tables at its ticks. A build of release 0.3 polls them.
+    fn ticks_versions(&self) -> bool {
+        self.context.semantics().version >= SemanticsVersion::V4
+            && choose("versioned tables", &|| Some("at ticks".to_owned())).is_some()
     }
 }

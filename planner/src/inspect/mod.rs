@@ -95,7 +95,7 @@ pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
         field.is_ok_and(|field| metadata_key(field).is_some())
     };
     !condition.column_refs().into_iter().any(is_metadata)
-        && !table.follows_ticks()
+        && !table.follows_timeline()
         && connector::enforces(&table.connector, &options, condition)
 }
 

@@ -15,6 +15,7 @@ use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::batch::{self, BatchPlan};
+use super::cursors::{Follower, with_cursors};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
 use super::{assign, time_predicates};
@@ -108,6 +109,14 @@ impl BoundInsert {
     /// # Errors
     /// If it is invalid or not supported.
     pub(crate) fn bind_into(
+        context: QueryContext<'_>,
+        insert: &Insert,
+        table: &TableDefinition,
+    ) -> Result<Self, SqlErrors> {
+        with_cursors(context, Some(&table.name), |context| Self::bind_once(context, insert, table))
+    }
+
+    fn bind_once(
         context: QueryContext<'_>,
         insert: &Insert,
         table: &TableDefinition,
@@ -244,6 +253,21 @@ impl BoundInsert {
             Planned::Stream(rows) => Planned::Stream((&rows.plan, rows.results)),
             Planned::Batch(batch) => Planned::Batch(&batch.plan),
         }
+    }
+}
+
+impl Follower for BoundInsert {
+    fn stream(&self) -> Option<(&LogicalPlan, Results)> {
+        if let Planned::Stream(stream) = self.plan() { Some(stream) } else { None }
+    }
+
+    fn ends(&self, context: QueryContext<'_>) -> Option<bool> {
+        let job = job(&context.session.settings, std::slice::from_ref(self), Coverage::All);
+        job.ok().map(|job| job.bounded)
+    }
+
+    fn shows_only_insertions(&self) -> bool {
+        false
     }
 }
 

@@ -4,6 +4,7 @@ mod arrival;
 mod assign;
 mod batch;
 mod constants;
+mod cursors;
 mod final_rows;
 mod insert;
 mod labels;
@@ -29,6 +30,7 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::assign::evaluate_sql;
 use self::batch::BatchPlan;
+use self::cursors::{Follower, with_cursors};
 pub(crate) use self::final_rows::plan_final_rows;
 pub(crate) use self::insert::BoundInsert;
 pub(crate) use self::labels::{label_step, labelled};
@@ -80,7 +82,30 @@ pub(crate) fn plan_select(
 /// A streaming plan, the kind of output that it must produce, and its job.
 type Streamed = (LogicalPlan, Results, JobPlan);
 
+impl Follower for Planned<Streamed, BatchPlan> {
+    fn stream(&self) -> Option<(&LogicalPlan, Results)> {
+        if let Self::Stream((plan, results, _)) = self { Some((plan, *results)) } else { None }
+    }
+
+    fn ends(&self, _context: QueryContext<'_>) -> Option<bool> {
+        if let Self::Stream((_, _, job)) = self { Some(job.bounded) } else { None }
+    }
+
+    fn shows_only_insertions(&self) -> bool {
+        let Self::Stream((_, _, job)) = self else { return true };
+        job.query.as_ref().is_some_and(|query| query.changelog == ChangelogMode::AppendOnly)
+    }
+}
+
 fn select(
+    context: QueryContext<'_>,
+    query: &Query,
+    order: RowOrder,
+) -> Result<Planned<Streamed, BatchPlan>, SqlErrors> {
+    with_cursors(context, None, |context| select_once(context, query, order))
+}
+
+fn select_once(
     context: QueryContext<'_>,
     query: &Query,
     order: RowOrder,

@@ -31,6 +31,7 @@ use self::keys::{
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
 pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, SEARCH_PATH};
+pub(crate) use self::timeline::Cursors;
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse, parse_position};
 use crate::error::{SqlError, SqlErrorCode, suggest};
@@ -72,6 +73,8 @@ pub struct Settings {
     /// Whether the session plans the job of a materialized view.
     is_view: bool,
     timeline: TimelineUse,
+    /// Which of its followed tables the query that is being planned reads with a cursor.
+    pub(crate) cursors: Cursors,
     /// The text of each PREPARE, by the name that it defines.
     pub(crate) prepared: imbl::OrdMap<String, String>,
 }

@@ -28,6 +28,17 @@ pub enum TimelineUse {
     Writes,
 }
 
+/// The managed relations that a job follows with a cursor. It follows the files of the others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Cursors {
+    #[default]
+    None,
+    /// Those that have a key, or have had an UPDATE or DELETE.
+    Mutable,
+    /// All that are not `APPEND ONLY`.
+    All,
+}
+
 /// How a statement chooses its timestamp.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector;
-use rainstorm_core::connector::timeline::ManagedScan;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::graph::{
     AggregateCall, ChangelogJoinSpec, ChangelogMode, Emit, OperatorNode, OperatorSpec, Ranking,
     SourceSpec, TopNSpec, Value, canonical_expression, canonical_type,
@@ -76,7 +76,7 @@ pub(super) fn are_alike(old: &SourceSpec, new: &SourceSpec) -> bool {
         let table = [Arc::clone(&source.table_schema)];
         let filters = source.filters.iter().map(|filter| canonical_expression(filter, &table));
         let request = source.request();
-        let removal = request.last_removal.filter(|_| following.is_none());
+        let removal = request.last_removal.filter(|_| following.is_none_or(Reads::has_lines));
         (options, following, filters.collect::<Vec<_>>(), source.limit, removal)
     };
     old.query.is_none() && new.query.is_none() && describe(old) == describe(new)

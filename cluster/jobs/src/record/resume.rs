@@ -73,6 +73,21 @@ impl JobRecords {
         self.manifests(name, Restore { epoch: 0 }, writer).await
     }
 
+    /// Returns the checkpoint store of the job with this number in a script's last run.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    pub async fn checkpoints(
+        &self,
+        name: &str,
+        number: &str,
+        writer: &str,
+    ) -> Result<CheckpointStore> {
+        let directory = steps_of(&*self.files, name).await?.join(number);
+        Ok(CheckpointStore::new(Arc::clone(&self.files), directory, writer))
+    }
+
     /// Returns the manifests that `restore` selects, one for each job of the script that has one.
     ///
     /// # Errors

@@ -100,6 +100,8 @@ impl Master {
     /// ended. It also follows the sources, maintains the logs of `http` tables, and finishes interrupted purges.
     pub fn resume_submitted(&self) {
         self.scripts.pipelines.reconcile_views();
+        let Scripts { node, runner, pipelines, .. } = &*self.scripts;
+        pipelines.spawn(script::cursors::release_all(node.clone(), Arc::clone(runner.timeline())));
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();

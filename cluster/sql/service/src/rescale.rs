@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::ErrorKind;
+use rainstorm_core::connector::timeline::Cursor;
+use rainstorm_core::graph::JobGraph;
 use rainstorm_jobs::{Failure, JobState, Message, PlannedGraph};
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::job::Job;
@@ -84,7 +86,7 @@ impl Rescaler {
         let unplanned = || Failure::new(ErrorKind::Bug, "the job was not planned from a script");
         let scalable = job.scalable().ok_or_else(unplanned)?;
         let graph = scalable.replanner.plan(parallelism).await.map_err(Stop::Failed)?;
-        let graph = Arc::new(graph.with_ids_of(&scalable.graph));
+        let graph = Arc::new(with_cursors_of(graph.with_ids_of(&scalable.graph), &scalable.graph));
         let differs = widths(&graph).ne(widths(&scalable.graph));
         job.set_scalable(Scalable { graph: Arc::clone(&graph), scale, ..scalable });
         if differs {
@@ -144,4 +146,17 @@ async fn poll_slots(clock: ClockRef, workers: Workers, slots: watch::Sender<usiz
         slots.send_if_modified(|known| std::mem::replace(known, now) != now);
         clock.sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Gives the sources of a graph the cursors that the leader has opened for the running one.
+fn with_cursors_of(mut graph: JobGraph, running: &JobGraph) -> JobGraph {
+    for old in running.stages.iter().filter_map(|stage| stage.source.as_ref()) {
+        let mut sources = graph.stages.iter_mut().filter_map(|stage| stage.source.as_mut());
+        if let Ok(Some(cursor)) = Cursor::of(&old.options)
+            && let Some(new) = sources.find(|new| new.id == old.id)
+        {
+            cursor.add_to(&mut new.options);
+        }
+    }
+    graph
 }

@@ -7,7 +7,8 @@ use rainstorm_core::connector::timeline::Timestamp;
 
 use super::{Planted, Simulation};
 use crate::state::State;
-use crate::state::record::{Entry, Record, Summary};
+use crate::state::record::{Entry, Record};
+use crate::state::summary::Summary;
 
 /// What a writer does with the timestamp of its record, which is `None` if the disks are full.
 type Done = Box<dyn FnOnce(&mut Simulation, Option<Timestamp>)>;

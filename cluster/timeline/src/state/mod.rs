@@ -1,6 +1,7 @@
 //! What the records of the timeline add up to, in the leader's memory. It does no I/O.
 //!
 //! - `record`: the records, and the durable state of a relation
+//! - `summary`: the durable state of all relations
 //! - `relation`: a relation with its files and its readers
 //! - `versions`: how far back a history reaches
 //! - `refreshes`: which changes a webhook gets apart
@@ -8,6 +9,7 @@
 pub(crate) mod record;
 pub(crate) mod refreshes;
 pub(crate) mod relation;
+pub(crate) mod summary;
 pub(crate) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,8 +19,9 @@ use std::time::Duration;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_relation::{Change, Part};
 
-use self::record::{CatalogHead, Discarded, Entry, Record, Stored, Summary};
+use self::record::{CatalogHead, Entry, Record, Stored};
 use self::relation::{Relation, Run};
+use self::summary::{Discarded, Summary};
 use crate::schedule::{Outcome, RelationId, Schedule, ViewShape};
 
 /// All relations of the timeline.
@@ -262,7 +265,11 @@ impl State {
             Entry::Period { period_ms } => {
                 self.schedule.set_period(id, Duration::from_millis(period_ms));
             }
-            Entry::End => self.schedule.end(id, at),
+            Entry::End => {
+                // Its cursors continue with its successor.
+                relation.handle.changed.send_modify(|_| {});
+                self.schedule.end(id, at);
+            }
             Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
             Entry::History { .. } => {
                 relation.is_history_full = false;
@@ -271,6 +278,8 @@ impl State {
             Entry::Define { .. }
             | Entry::Switch { .. }
             | Entry::EachRefresh
+            | Entry::Hold { .. }
+            | Entry::Release { .. }
             | Entry::Drop
             | Entry::Catalog { .. } => {}
         }
@@ -308,7 +317,7 @@ impl State {
             };
             let known = known.map(|relation| &relation.stored);
             known.is_none_or(|known| match input.following {
-                Following::Offsets => false,
+                Following::Offsets | Following::Versions => false,
                 Following::Insertions => known.lost_until.max(known.retracted) > at,
                 _ => known.lost_until > at,
             })
@@ -332,9 +341,10 @@ impl State {
         views.filter_map(position).collect()
     }
 
-    /// Returns whether a view, a subscriber, a cache or its history follows a relation.
+    /// Returns whether a view, a job, a subscriber, a cache or its history follows a relation.
     pub(crate) fn is_followed(&self, relation: &Relation) -> bool {
         !relation.followers.is_empty()
+            || !relation.stored.cursors.is_empty()
             || relation.stored.history.is_some()
             || self.schedule.dependents(relation.id).next().is_some()
     }

@@ -1,9 +1,8 @@
 //! The records of the timeline, and what they add up to for one relation.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_relation::{Change, Files, Part};
@@ -116,6 +115,10 @@ pub(crate) enum Entry {
     Switch { at: Timestamp },
     /// Since version 4: sets [`Stored::takes_each_refresh`].
     EachRefresh,
+    /// Since version 4: opens one of [`Stored::cursors`], and adds positions to it.
+    Hold { cursor: String, positions: Vec<Timestamp> },
+    /// Since version 4: removes positions from a cursor. Without any, it closes the cursor.
+    Release { cursor: String, positions: Option<Vec<Timestamp>> },
     /// Removes the relation.
     Drop,
     /// Since version 4: changes the catalog. It belongs to no relation, so its URL is empty.
@@ -140,15 +143,6 @@ impl Entry {
             _ => None,
         }
     }
-}
-
-/// The timestamps between the last record of a backup and the first record after its restore. Neither end
-/// is included.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Discarded {
-    pub(crate) after: Timestamp,
-    pub(crate) until: Timestamp,
 }
 
 /// A relation that another has replaced, directly or not.
@@ -255,6 +249,9 @@ pub(crate) struct Stored {
     /// Since version 4: whether it is a view that takes [each refresh](super::refreshes) of its input.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) takes_each_refresh: bool,
+    /// Since version 4: the positions from which jobs may continue, by the names of their cursors.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) cursors: BTreeMap<String, BTreeSet<Timestamp>>,
 }
 
 impl Stored {
@@ -276,6 +273,7 @@ impl Stored {
             identity: None,
             switched: None,
             takes_each_refresh: false,
+            cursors: BTreeMap::new(),
         }
     }
 
@@ -339,6 +337,13 @@ impl Stored {
                 self.view.iter_mut().for_each(|view| view.inputs.clear());
             }
             Entry::EachRefresh => self.takes_each_refresh = true,
+            Entry::Hold { cursor, positions } => {
+                self.cursors.entry(cursor).or_default().extend(positions);
+            }
+            Entry::Release { cursor, positions: Some(positions) } => {
+                self.cursors.entry(cursor).and_modify(|it| it.retain(|at| !positions.contains(at)));
+            }
+            Entry::Release { cursor, positions: None } => drop(self.cursors.remove(&cursor)),
             Entry::Switch { at } => self.switched = Some(at),
             Entry::Succeed { predecessor, earlier, identity } => {
                 self.identity = identity;
@@ -410,65 +415,5 @@ impl Stored {
     pub(crate) fn can_follow(&self, after: Timestamp) -> bool {
         let next = self.between(after, Timestamp::MAX).next();
         after >= self.lost_until && next.is_none_or(|change| change.first_at > after)
-    }
-}
-
-/// The sum of the records before `next_record`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Summary {
-    pub(crate) version: u32,
-    pub(crate) next_record: u64,
-    /// The term and the timestamp of the last record.
-    pub(crate) term: u64,
-    pub(crate) at: Timestamp,
-    /// The numbers of the records that fence earlier leaders, which are not deleted.
-    pub(crate) fences: VecDeque<u64>,
-    /// Since version 4: the last change of the catalog.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) catalog: Option<CatalogHead>,
-    pub(crate) relations: BTreeMap<String, Stored>,
-    /// Since version 4: what each restore has discarded, oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) discarded: Vec<Discarded>,
-}
-
-impl Summary {
-    /// How many fences are kept. A leader is not paused through that many elections.
-    const FENCES_MAX: usize = 256;
-
-    /// Adds the next record.
-    pub(crate) fn apply(&mut self, mut record: Record) {
-        self.version = self.version.max(record.version);
-        if timeline_start(record.term) > timeline_start(self.term) {
-            self.discarded.push(Discarded { after: self.at, until: record.at });
-        }
-        if record.is_fence {
-            self.fences.push_back(self.next_record);
-            self.fences.drain(..self.fences.len().saturating_sub(Self::FENCES_MAX));
-        }
-        (self.next_record, self.term, self.at) = (self.next_record + 1, record.term, record.at);
-        for (at, url, entry) in record.take_entries() {
-            if let Entry::Define { definition, .. } = &entry {
-                let new = || Stored::new(Arc::clone(definition));
-                self.relations.entry(url.clone()).or_insert_with(new);
-            }
-            if let Entry::Catalog { head, .. } = entry {
-                self.catalog = Some(head);
-            } else if matches!(entry, Entry::Drop) {
-                self.relations.remove(&url);
-            } else if let Some(relation) = self.relations.get_mut(&url) {
-                relation.apply(entry, at);
-            }
-        }
-    }
-
-    /// Removes what it has derived from its records but cannot store in their version.
-    pub(super) fn within_its_version(mut self) -> Self {
-        if self.version < VERSION_4 {
-            self.discarded.clear();
-            self.relations.values_mut().for_each(|relation| relation.created = None);
-        }
-        self
     }
 }

@@ -252,9 +252,10 @@ impl Relation {
         }
     }
 
-    /// Returns the positions of the subscribers and caches that can still follow it.
+    /// Returns the positions of the jobs, subscribers and caches that can still follow it.
     pub(crate) fn followed_at(&self) -> impl Iterator<Item = Timestamp> {
         let positions = self.followers.values().map(|position| position.changed);
+        let positions = positions.chain(self.stored.cursors.values().flatten().copied());
         positions.filter(|changed| *changed >= self.stored.lost_until)
     }
 

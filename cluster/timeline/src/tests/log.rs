@@ -13,7 +13,8 @@ use super::store::{Fault, FaultyStore};
 use crate::encoding::encode;
 use crate::log::{Log, Refusal};
 use crate::simulation::model::definition;
-use crate::state::record::{Entry, Record, Summary, VERSION_4};
+use crate::state::record::{Entry, Record, VERSION_4};
+use crate::state::summary::Summary;
 
 /// A leader whose records each define a table.
 struct Writer {

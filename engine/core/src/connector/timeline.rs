@@ -20,8 +20,9 @@ type Values = BTreeMap<String, String>;
 
 /// The directory that holds the directories of tables without a connector and of views.
 pub const DIRECTORY: &str = "sdfs:///tables";
-/// The keys under which a [`ManagedScan`] and a [`ManagedSink`] are encoded among options.
+/// The keys under which a [`ManagedScan`], a [`Cursor`] and a [`ManagedSink`] are encoded among options.
 const SCAN: &str = "managed scan";
+const CURSOR: &str = "managed cursor";
 const SINK: &str = "managed sink";
 
 /// A moment of the timeline: microseconds since 1970 by the leader's clock, or later.
@@ -179,6 +180,9 @@ pub enum Following {
     Lines,
     /// The rows of an `http` table, by their offsets.
     Offsets,
+    /// The lines of its files, which have every version of a row. The view is rebuilt after rows have been
+    /// removed from them.
+    Versions,
 }
 
 /// What a scan reads of a managed relation.
@@ -192,6 +196,25 @@ pub enum Reads {
     Files,
     /// Its rows at the first tick of a view, and then the changes up to each later tick.
     Ticks(Following),
+    /// Its newest rows, and then its net changes as whole rows with weights. The job has a [`Cursor`].
+    Cursor,
+}
+
+impl Reads {
+    /// Returns whether the scan emits retractions.
+    pub fn has_weights(self) -> bool {
+        matches!(self, Self::Ticks(Following::Changes) | Self::Cursor)
+    }
+
+    /// Returns whether the timeline tells the scan of later changes.
+    pub fn follows_timeline(self) -> bool {
+        matches!(self, Self::Ticks(_) | Self::Cursor)
+    }
+
+    /// Returns whether the scan reads the files as they are stored, and not as plain rows.
+    pub fn has_lines(self) -> bool {
+        matches!(self, Self::Files | Self::Ticks(Following::Versions))
+    }
 }
 
 /// Marks the scan of a managed relation. It takes no part in operator ids.
@@ -225,6 +248,11 @@ impl ManagedScan {
         matches!(mark.reads, Reads::Ticks(_)).then_some(mark.relation)
     }
 
+    /// Returns whether a scan with these options [follows the timeline](Reads::follows_timeline).
+    pub fn follows_timeline(options: &Values) -> bool {
+        Self::of(options).ok().flatten().is_some_and(|mark| mark.reads.follows_timeline())
+    }
+
     /// Adds the mark to the options of a scan.
     pub fn add_to(&self, options: &mut Values) {
         options.insert(SCAN.to_owned(), serde_json::json!(self).to_string());
@@ -232,7 +260,33 @@ impl ManagedScan {
 
     /// Returns whether an option is the mark of a scan or a sink.
     pub fn is_mark(key: &str) -> bool {
-        key == SCAN || key == SINK
+        [SCAN, CURSOR, SINK].contains(&key)
+    }
+}
+
+/// The place of a job in a relation. The timeline keeps the changes after it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    /// The name under which the timeline holds it.
+    pub name: String,
+    /// The relation whose rows the job has. Another may have replaced it since.
+    pub url: String,
+    /// The timestamp of the last change that the job has. `None` before it has read any rows.
+    pub changed: Option<Timestamp>,
+}
+
+impl Cursor {
+    /// Returns the cursor that the leader has opened for a scan of [`Reads::Cursor`].
+    ///
+    /// # Errors
+    /// `Invalid` if a later release has written it.
+    pub fn of(options: &Values) -> Result<Option<Self>> {
+        options.get(CURSOR).map(|json| decode(json)).transpose()
+    }
+
+    /// Adds it to the options of a scan.
+    pub fn add_to(&self, options: &mut Values) {
+        options.insert(CURSOR.to_owned(), serde_json::json!(self).to_string());
     }
 }
 

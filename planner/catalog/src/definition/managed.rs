@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::timeline::{
-    DIRECTORY, Definition, Following, ManagedScan, Reads, is_managed_directory,
+    DIRECTORY, Definition, ManagedScan, Reads, is_managed_directory,
 };
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use rainstorm_core::format::message::MessageFormat;
@@ -105,18 +105,21 @@ impl TableDefinition {
         table.marked(Arc::clone(relation), Reads::Rows)
     }
 
-    /// Returns the table with the mark of its scan. Unless that reads files, the table has plain rows.
+    /// Returns the table with the mark of its scan. Unless that reads lines, the table has plain rows.
     pub fn marked(mut self, relation: Arc<Definition>, reads: Reads) -> Self {
-        if reads != Reads::Files && !relation.is_log {
-            let dropped = [CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL];
-            self.options.retain(|key, _| !dropped.contains(&key.as_str()));
+        if !reads.has_lines() && !relation.is_log {
+            self.options.retain(|key, _| match key.as_str() {
+                CHANGELOG_COLUMN | CHANGELOG_MODE => false,
+                MONITOR_INTERVAL => reads == Reads::Cursor,
+                _ => true,
+            });
             ScanRequest::update(&mut self.options, |scan| scan.last_removal = None);
             for column in &mut self.columns {
                 let stored = relation.schema.field_with_name(&column.name);
                 column.nullable |= stored.is_ok_and(arrow::datatypes::Field::is_nullable);
             }
         }
-        if reads == Reads::Ticks(Following::Changes) && relation.key.is_empty() {
+        if reads.has_weights() && relation.key.is_empty() {
             // The key of a source of changes must be unique, and this one is only declared.
             self.primary_key.clear();
         }

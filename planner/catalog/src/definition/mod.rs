@@ -250,9 +250,9 @@ impl TableDefinition {
         self.scan_mark().is_some_and(|it| it.reads == Reads::Rows && !it.relation.key.is_empty())
     }
 
-    /// Returns whether its scan follows the ticks of a view.
-    pub fn follows_ticks(&self) -> bool {
-        self.scan_mark().is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
+    /// Returns whether its scan follows the timeline, by ticks or with a cursor.
+    pub fn follows_timeline(&self) -> bool {
+        self.scan_mark().is_some_and(|mark| mark.reads.follows_timeline())
     }
 
     /// Returns the table with the columns that order its rows, if its connector supplies them.

@@ -75,7 +75,7 @@ impl Binder<'_> {
 
     /// Returns whether a source of changes may emit one twice. A managed relation never does.
     fn may_repeat_changes(&self, table: &TableDefinition) -> bool {
-        self.context.session.settings.repeats_changes() && !table.follows_ticks()
+        self.context.session.settings.repeats_changes() && !table.follows_timeline()
     }
 
     /// Tells the source of a change format how its changes are applied by key. The versions of a

@@ -91,7 +91,7 @@ fn is_exact(node: &Derived<'_>) -> bool {
     }
     match node.plan {
         LogicalPlan::TableScan(scan) => {
-            CatalogTable::definition_of(&scan.source).is_some_and(|table| table.follows_ticks())
+            CatalogTable::definition_of(&scan.source).is_some_and(|table| table.follows_timeline())
         }
         LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(Distinct::All(_)) => true,
         other => {

@@ -24,7 +24,7 @@ pub(super) struct StartedJob {
     job: CancelledWithScript,
     /// The rows for the client.
     results: mpsc::Receiver<Bytes>,
-    /// Keeps the files current that the job follows.
+    /// Keeps the files and the changes that the job follows.
     followed: Vec<Arc<()>>,
 }
 
@@ -49,7 +49,8 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<StartedJob, Stop> {
         let is_restored = self.restored.contains_key(&number);
-        let followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        let mut followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        followed.extend(self.open_cursors(number, &mut plan).boxed().await?);
         for warning in &plan.warnings {
             send(events, Event::Warning(warning.clone())).await?;
         }

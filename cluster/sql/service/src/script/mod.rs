@@ -7,6 +7,7 @@
 //! - [`lookup`]: answers a query by a key or an index without planning it
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
 //! - [`job`], [`start`], [`background`]: run a step's job, and run unbounded jobs beside later steps
+//! - [`cursors`]: opens and releases the cursors of the jobs that follow tables and views
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
 //! - [`write`], [`mutable`]: change rows without a job, and protect readers from such changes
 //! - [`transaction`]: keeps such changes until COMMIT
@@ -28,6 +29,7 @@ pub(crate) mod background;
 mod basis;
 pub(crate) mod conclusion;
 mod copy;
+pub(crate) mod cursors;
 mod delivery;
 mod describe;
 mod follow;

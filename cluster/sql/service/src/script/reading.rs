@@ -142,7 +142,7 @@ impl Scripts {
 
     /// Returns the relations that are served in the place of these, and the warnings about the tables of
     /// sources among them.
-    async fn served_now(
+    pub(super) async fn served_now(
         &self,
         timeline: &Timeline,
         relations: &[Arc<Definition>],
@@ -242,7 +242,7 @@ impl ScriptRun {
         let mut managed = Vec::new();
         for scan in scans {
             match ManagedScan::of(&scan.options)? {
-                Some(ManagedScan { reads: Reads::Ticks(_), .. }) => {}
+                Some(ManagedScan { reads, .. }) if reads.follows_timeline() => {}
                 Some(ManagedScan { relation, reads, .. }) => {
                     in_files |= reads == Reads::Files;
                     relations.push(relation);
@@ -327,8 +327,8 @@ impl ScriptRun {
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let tables =
             |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
-        let is_ticked = |scan: &SourceSpec| ManagedScan::ticked_relation(&scan.options).is_some();
-        let scans: Vec<_> = sources.flat_map(tables).filter(|scan| !is_ticked(scan)).collect();
+        let mut scans: Vec<_> = sources.flat_map(tables).collect();
+        scans.retain(|scan| !ManagedScan::follows_timeline(&scan.options));
         let timeline = self.scripts.runner.timeline();
         let followed = scans.iter().filter(|scan| scan.options.contains_key(MONITOR_INTERVAL));
         let tokens =

@@ -10,7 +10,7 @@ use datafusion::logical_expr::Expr;
 pub use self::keys::AcceptedOption;
 use super::lookup::LookupSource;
 use super::options::{OptionError, OptionResult, OptionSubject, check_generic, suggest};
-use super::timeline::{Following, ManagedScan, Reads};
+use super::timeline::ManagedScan;
 use super::{
     Capabilities, Connector, ConnectorContext, ErrorPolicy, SinkMode, SinkRef, SourceMode,
     SourceRef, TableOptions,
@@ -79,17 +79,17 @@ pub fn capabilities(connector: &str, table: &TableOptions) -> OptionResult<Capab
     let capabilities = connector.declaration().describe(table)?;
     keys::check_direction(connector, &table.options, capabilities)?;
     check_generic(&table.options)?;
-    Ok(with_ticks(capabilities, &table.options))
+    Ok(with_timeline(capabilities, &table.options))
 }
 
-/// Adjusts the capabilities of a managed relation if its scan follows the ticks of a view.
-fn with_ticks(capabilities: Capabilities, options: &BTreeMap<String, String>) -> Capabilities {
+/// Adjusts the capabilities of a managed relation if its scan follows the timeline.
+fn with_timeline(capabilities: Capabilities, options: &BTreeMap<String, String>) -> Capabilities {
     // The source reports a mark that it cannot read.
     match ManagedScan::of(options).ok().flatten().map(|mark| mark.reads) {
-        Some(Reads::Ticks(Following::Changes)) => {
+        Some(reads) if reads.has_weights() => {
             Capabilities { source: Some(SourceMode::Changelog), bounded: false, ..capabilities }
         }
-        Some(Reads::Ticks(_)) => Capabilities { bounded: false, ..capabilities },
+        Some(reads) if reads.follows_timeline() => Capabilities { bounded: false, ..capabilities },
         _ => capabilities,
     }
 }

@@ -10,7 +10,7 @@ use rainstorm_base::format::Format;
 use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::connector::timeline::ManagedScan;
-use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget};
 use rainstorm_core::{Error, Result, connector};
 use rainstorm_filesystem::feed::History;
 use rainstorm_filesystem::{MONITOR_INTERVAL, overlap};
@@ -393,11 +393,10 @@ impl Pipelines {
 
 /// Returns whether a job follows the files of a table.
 fn follows(graph: &JobGraph, table: &BTreeMap<String, String>) -> bool {
-    let is_ticked = |source: &SourceSpec| ManagedScan::ticked_relation(&source.options).is_some();
     graph.stages.iter().filter_map(|stage| stage.source.as_ref()).any(|source| {
         source.options.contains_key(MONITOR_INTERVAL)
             && overlap(&source.options, table)
-            && !is_ticked(source)
+            && !ManagedScan::follows_timeline(&source.options)
     })
 }
 

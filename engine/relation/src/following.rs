@@ -1,0 +1,196 @@
+//! Turns the leader's replies into the batches of a source that follows a relation.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
+use arrow::datatypes::{Schema, SchemaRef};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use rainstorm_core::batch::{Batch, RowKind, record_batch};
+use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::connector::{ConnectorContext, Fetch, ORDER_COLUMNS, RowDetails};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::{Error, Result};
+
+use super::change::net;
+use super::client::{Reply, TimelineLink, unexpected_reply};
+use super::part::Part;
+use super::replaced::net_of_replacement;
+use super::rows::input::Batches;
+use super::snapshot::Snapshot;
+use super::updates::Updates;
+
+/// What a source wants of the relation that it follows.
+#[derive(Debug)]
+pub(super) struct Scan {
+    pub(super) relation: Arc<Definition>,
+    following: Following,
+    /// The columns that are emitted.
+    schema: SchemaRef,
+    /// The same without the row kind and the order columns.
+    pub(super) columns: SchemaRef,
+    /// Whether the first column is the row kind, which then replaces the weights.
+    has_kind: bool,
+    /// The key within `columns`, if the two rows of an update must be neighbors.
+    key: Option<Vec<usize>>,
+    has_filters: bool,
+    pub(super) context: ConnectorContext,
+}
+
+/// A reply that is being read.
+pub(super) struct Reading {
+    /// The rows have the changes up to this timestamp.
+    pub(super) changed: Timestamp,
+    batches: Batches,
+    /// The number of rows that have been emitted.
+    rows: i64,
+}
+
+impl Scan {
+    pub(super) fn new(
+        spec: &SourceSpec,
+        relation: Arc<Definition>,
+        following: Following,
+        context: &ConnectorContext,
+    ) -> Self {
+        let fields = spec.schema.fields().iter();
+        let has_lines = following == Following::Lines;
+        let kind = relation.kind_column.as_ref().filter(|_| has_lines);
+        let has_kind = kind.is_some_and(|name| spec.schema.index_of(name).is_ok());
+        let stored = fields.skip(has_kind.into());
+        let stored = stored.filter(|field| !ORDER_COLUMNS.contains(&field.name().as_str()));
+        let columns = Arc::new(Schema::new(stored.cloned().collect::<Vec<_>>()));
+        // Only these scans can be the table of a temporal join, to which a lone retraction is a deletion.
+        let has_versions = has_lines || spec.watermark.is_some() || spec.request().feeds_lookups;
+        let key = relation.key_names().into_iter().map(|name| columns.index_of(name).ok());
+        let key = key.collect::<Option<Vec<_>>>().filter(|key| has_versions && !key.is_empty());
+        let (schema, has_filters) = (Arc::clone(&spec.schema), !spec.filters.is_empty());
+        let context = context.clone();
+        Self { relation, following, schema, columns, has_kind, key, has_filters, context }
+    }
+
+    /// Returns the link to the leader.
+    pub(super) fn link(&self) -> Result<TimelineLink> {
+        let name = &self.relation.name;
+        if self.has_filters || self.following == Following::Offsets {
+            return Err(Error::Internal(format!("'{name}' cannot be followed as it was planned")));
+        }
+        TimelineLink::of(&self.context, name)
+    }
+
+    /// Begins to read a reply.
+    pub(super) fn begin(&self, reply: Reply) -> Result<Reading> {
+        let (changed, batches) = match reply {
+            Reply::Snapshot(snapshot) => {
+                let rows = snapshot.read(&self.columns, &self.context);
+                (snapshot.changed, rows.map_ok(Batch::insert).boxed())
+            }
+            Reply::Changes { parts, changed } => (changed, self.changes(parts)?),
+            Reply::Replaced { parts, before, after } => {
+                (after.changed, self.replacement(parts, [before, after])?)
+            }
+            Reply::Tail { .. } => return Err(unexpected_reply()),
+        };
+        Ok(Reading { changed, batches, rows: 0 })
+    }
+
+    /// Returns the next rows of a reply, or `None` at its end. It is cancel safe.
+    pub(super) async fn next(&self, reading: &mut Reading) -> Result<Option<Fetch>> {
+        let Some(batch) = reading.batches.try_next().await? else { return Ok(None) };
+        let rows = self.numbered(&batch, reading.changed, reading.rows)?;
+        reading.rows += rows.num_rows() as i64;
+        let has_weights = !self.has_kind && self.following != Following::Insertions;
+        let weights = batch.into_parts().1.filter(|_| has_weights);
+        let details = RowDetails { weights, ..RowDetails::default() };
+        Ok(Some(Fetch { split: 0, rows, details, is_last: false }))
+    }
+
+    /// Returns what a reader emits at the end of a reply.
+    pub(super) fn end(&self) -> Fetch {
+        no_rows(&self.schema)
+    }
+
+    fn changes(&self, parts: Vec<Part>) -> Result<Batches> {
+        if parts.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+        let has_retractions = parts.iter().any(Part::has_retractions);
+        if has_retractions && self.following == Following::Insertions {
+            // A view without a checkpoint can start again. Any other is rebuilt.
+            let message = format!("rows have been removed from '{}'", self.relation.name);
+            return Err(Error::External { message, is_transient: true });
+        }
+        let changes = net(parts, &self.columns, &self.context);
+        if has_retractions { self.paired(changes) } else { Ok(changes) }
+    }
+
+    /// Reads the difference that the replacement of the relation makes to these columns.
+    fn replacement(&self, parts: Vec<Part>, rows: [Snapshot; 2]) -> Result<Batches> {
+        let name = self.relation.name.clone();
+        let stored = &rows[1].relation.schema;
+        if let Some(lost) =
+            self.columns.fields().iter().find(|it| stored.index_of(it.name()).is_err())
+        {
+            return Err(Error::Invalid(format!(
+                "'{name}' no longer has a column '{}'",
+                lost.name()
+            )));
+        }
+        let changes = net_of_replacement(parts, rows, &self.columns, &self.context);
+        if self.following != Following::Insertions {
+            return self.paired(changes);
+        }
+        let check = move |batch: Result<Batch>| match batch? {
+            batch if batch.weights().is_some_and(|weights| weights.values().contains(&-1)) => {
+                Err(Error::Invalid(format!(
+                    "rows of '{name}' have changed in its new version, but only insertions can be \
+                     followed"
+                )))
+            }
+            batch => Ok(batch),
+        };
+        Ok(changes.map(check).boxed())
+    }
+
+    /// Puts the two rows of each update together, if the scan needs that.
+    fn paired(&self, changes: Batches) -> Result<Batches> {
+        Ok(match &self.key {
+            Some(key) if self.following == Following::Lines => {
+                Updates::new(&self.columns, key)?.into_upserts().pair(changes)
+            }
+            Some(key) => Updates::new(&self.columns, key)?.pair(changes),
+            None => changes,
+        })
+    }
+
+    /// Adds the row kind and the order columns that the scan reads. Those are the timestamp, which is
+    /// above the rank of any file, no file name, and the row's number.
+    fn numbered(&self, batch: &Batch, changed: Timestamp, first: i64) -> Result<RecordBatch> {
+        let rows = batch.rows();
+        if self.schema.fields().len() == self.columns.fields().len() {
+            return Ok(rows.clone());
+        }
+        let (count, mut columns) = (rows.num_rows(), rows.columns().to_vec());
+        if self.has_kind {
+            let is_deletion = |row| batch.weights().is_some_and(|weights| weights.value(row) < 0);
+            let kind = |row| if is_deletion(row) { RowKind::Delete } else { RowKind::Insert };
+            let kinds = StringViewArray::from_iter_values((0..count).map(|row| kind(row).symbol()));
+            columns.insert(0, Arc::new(kinds));
+        }
+        for field in &self.schema.fields()[columns.len()..] {
+            let column: ArrayRef = match ORDER_COLUMNS.iter().position(|it| it == field.name()) {
+                Some(0) => Arc::new(Int64Array::from_value(changed.0 as i64, count)),
+                Some(1) => Arc::new(StringViewArray::from(vec![""; count])),
+                _ => Arc::new(Int64Array::from_iter_values(first..first + count as i64)),
+            };
+            columns.push(column);
+        }
+        record_batch(Arc::clone(&self.schema), columns, count)
+            .map_err(|error| Error::compute("number the rows of a table", error))
+    }
+}
+
+/// Returns a fetch that only lets the task look at the reader again.
+pub(super) fn no_rows(schema: &SchemaRef) -> Fetch {
+    let rows = RecordBatch::new_empty(Arc::clone(schema));
+    Fetch { split: 0, rows, details: RowDetails::default(), is_last: false }
+}
