@@ -14,7 +14,7 @@ use sqlparser::ast::{
     BinaryOperator, Expr, Ident, OptimizerHint, OptimizerHintStyle, Select, TableFactor, Value,
 };
 
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 
 /// The hint that keeps joins in their written order.
 pub(crate) const ORDERED: &str = "ORDERED";

@@ -6,7 +6,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `parse` | parses Flink's dialect of SQL into [`statement`]s |
+//! | `parse` | parses Flink's dialect of SQL into the statements of `syntax` |
 //! | `resolve` | looks up names in the [`session`] and its [`catalog`] |
 //! | `bind` | builds a logical plan with DataFusion |
 //! | `analyzer` | runs the rules of `coerce`, `normalize`, `subquery` and `check` |
@@ -75,24 +75,26 @@ mod resolve;
 mod rewrite;
 pub mod settings;
 mod show;
-pub mod statement;
 #[doc(hidden)]
 pub mod steps;
 mod stored;
 mod stream;
 mod subquery;
+#[doc(hidden)]
+pub mod syntax;
 mod system_tables;
 mod table_options;
 #[doc(hidden)]
 pub mod transaction;
 pub mod types;
-pub mod user;
+#[doc(hidden)]
+pub mod users;
 mod visit;
 mod walk;
 #[doc(hidden)]
 pub mod write;
 
-pub use compat::{catalog, script, session};
+pub use compat::{catalog, script, session, statement, user};
 pub use explain::annotated_graph;
 pub use planner::Planner;
 #[doc(hidden)]

@@ -17,7 +17,7 @@ use rainstorm_functions::Registry;
 use crate::context::Session;
 use crate::expression::expression_sql;
 use crate::query;
-use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
+use crate::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
 use crate::types::type_sql;
 
 /// Builds a batch of string columns.

@@ -16,9 +16,9 @@ use rainstorm_core::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
 use rainstorm_core::semantics::Semantics;
 
 use crate::settings::ReadSettings;
-use crate::statement::SecretCommand;
+use crate::syntax::SecretCommand;
 use crate::transaction::TransactionStep;
-use crate::user::UserCommand;
+use crate::users::UserCommand;
 use crate::write::WritePlan;
 
 /// The variable that tells one run of a script from all others. It is part of the directories that

@@ -10,7 +10,7 @@ use rainstorm_net::deadline::Connection;
 use rainstorm_net::failure::describe_failure;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::prepared::literal_variables;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::client_server::Client;
 use rainstorm_proto::client::execute_event::Event;

@@ -11,7 +11,7 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rainstorm_base::threads::spawn_blocking;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::session::Login;
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::service::login::{login_of, login_of_token};

@@ -5,8 +5,8 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{CURRENT_USER, Checked, Rights, only_admins};
-use crate::statement::{CatalogCommand, Granted, Listing, Object};
-use crate::user::Role;
+use crate::syntax::{CatalogCommand, Granted, Listing, Object};
+use crate::users::Role;
 
 impl Rights<'_> {
     pub(super) fn check_catalog_command(self, command: &CatalogCommand) -> Checked {

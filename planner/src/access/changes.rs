@@ -11,8 +11,8 @@ use crate::context::Session;
 use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
-use crate::statement::{CatalogCommand, Statement, TableCommand, TableOption, ViewCommand};
-use crate::user::{Role, User};
+use crate::syntax::{CatalogCommand, Statement, TableCommand, TableOption, ViewCommand};
+use crate::users::{Role, User};
 
 impl Rights<'_> {
     /// Checks the differences between the session before a statement and the one `after` it.

@@ -24,7 +24,7 @@ pub(crate) use self::statements::reads_no_rows;
 use crate::context::Session;
 use crate::error::SqlError;
 use crate::privileges::{Checked, Holder, Needs, denied};
-use crate::user::User;
+use crate::users::User;
 
 /// The words that name the session's user.
 pub(crate) const CURRENT_USER: [&str; 3] = ["current_user", "session_user", "current_role"];

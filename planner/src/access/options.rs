@@ -12,7 +12,7 @@ use sqlparser::tokenizer::Span;
 
 use super::{Checked, only_admins};
 use crate::settings::{LATE_ROWS_TABLE, Settings};
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 
 /// The option that holds a table's data, in which no reference is resolved.
 const ROWS: &str = "rows";

@@ -15,7 +15,7 @@ use super::options::check_hint;
 use super::{Checked, only_admins};
 use crate::error::SqlError;
 use crate::hint;
-use crate::statement::{ColumnClause, ColumnClauseKind};
+use crate::syntax::{ColumnClause, ColumnClauseKind};
 use crate::system_tables::system_tables;
 use crate::visit::visit;
 

@@ -11,13 +11,13 @@ use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, only_admins};
 use crate::error::SqlError;
 use crate::settings::Settings;
-use crate::statement::{
+use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
     PipelineCommand, Replacement, Show, Statement, TableCommand, TableName, Verb, ViewCommand,
     Write,
 };
 use crate::transaction::{LockMode, TransactionCommand};
-use crate::user::{Role, UserCommand};
+use crate::users::{Role, UserCommand};
 
 impl Rights<'_> {
     /// Checks a statement, and the state of the session that it would use.

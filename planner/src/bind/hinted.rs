@@ -15,7 +15,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::TableFactor;
 
 use crate::hint;
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 
 /// The hint of the table that is being planned. It may decide the form of the table's scan.
 #[derive(Debug, Default)]

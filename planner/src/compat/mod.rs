@@ -8,3 +8,5 @@ mod definitions;
 mod planner;
 pub mod script;
 pub mod session;
+pub mod statement;
+pub mod user;

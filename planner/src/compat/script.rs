@@ -12,11 +12,11 @@ use rainstorm_core::graph::{BatchQuery, SinkSpec};
 use rainstorm_core::semantics::Semantics;
 
 use super::catalog::{Catalog, Relation, TableDefinition};
-use crate::statement::SecretCommand;
+use super::statement::SecretCommand;
+use super::user::UserCommand;
 use crate::steps::{self, PipelineStep};
 #[doc(inline)]
 pub use crate::steps::{JobPlan, QueryOutput, RUN_ID, Script, SortColumn, ViewAction, ViewStep};
-use crate::user::UserCommand;
 
 const ONLY_ON_LEADER: &str =
     "only the leader of a cluster can run this statement, so the script has no step for it";
@@ -95,6 +95,7 @@ impl Step {
     /// Returns `None` for a step that only prepares the leader for later ones.
     pub(super) fn of(step: steps::Step) -> Option<Self> {
         use steps::Step as Own;
+        let only_on_leader = || Self::Warning { message: ONLY_ON_LEADER.to_owned() };
         Some(match step {
             Own::Done { message } => Self::Done { message },
             Own::Warning { message } => Self::Warning { message },
@@ -104,7 +105,7 @@ impl Step {
             Own::AlterJob { name, parallelism } => Self::AlterJob { name, parallelism },
             Own::StopJob { name } => Self::StopJob { name },
             Own::Secret(command) => Self::Secret(command),
-            Own::User(command) => Self::User(command),
+            Own::User(command) => UserCommand::of(command).map_or_else(only_on_leader, Self::User),
             Own::AnalyzeJob { name } => Self::AnalyzeJob { name },
             Own::Batch { query, memory_budget_bytes, analyzed } => {
                 Self::Batch { query, memory_budget_bytes, analyzed }
@@ -129,7 +130,7 @@ impl Step {
             | Own::Write(_)
             | Own::Flush
             | Own::Transaction(_)
-            | Own::Pipeline(_) => Self::Warning { message: ONLY_ON_LEADER.to_owned() },
+            | Own::Pipeline(_) => only_on_leader(),
         })
     }
 }

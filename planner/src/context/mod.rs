@@ -16,7 +16,7 @@ use rainstorm_catalog::{
 
 use crate::privileges::is_visible;
 use crate::settings::Settings;
-use crate::statement::ObjectKind;
+use crate::syntax::ObjectKind;
 use crate::system_tables::system_tables;
 
 /// A client's catalog and settings.

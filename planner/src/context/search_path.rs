@@ -8,7 +8,7 @@ use sqlparser::ast::Ident;
 use super::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::names::{Place, Qualified, each_name, qualified_text};
-use crate::statement::{CreateView, ParsedStatement, Statement};
+use crate::syntax::{CreateView, ParsedStatement, Statement};
 
 /// Stands in the search path for the schema with the user's name.
 const USER_SCHEMA: &str = "$user";

@@ -14,7 +14,7 @@ use super::log::check_reads_log;
 use super::{Definer, layer};
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::statement::{
+use crate::syntax::{
     Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
 };
 

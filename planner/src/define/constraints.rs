@@ -12,7 +12,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
 use crate::query::{bind_check, check_default, is_writable};
 use crate::resolve::{resolve_check, resolve_default};
-use crate::statement::{CreateTable, TableOption};
+use crate::syntax::{CreateTable, TableOption};
 
 const NO_CONNECTOR: &str = "only a table without a connector and a path";
 

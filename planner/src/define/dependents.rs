@@ -13,7 +13,7 @@ use sqlparser::tokenizer::Span;
 use super::Definer;
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{Drop, ObjectKind};
+use crate::syntax::{Drop, ObjectKind};
 use crate::{privileges, query};
 
 /// An object that a view may use, by its exact name.

@@ -10,7 +10,7 @@ use super::Definer;
 use super::from_query::column_for;
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::statement::{CreateMode, CreateTable, TableOption};
+use crate::syntax::{CreateMode, CreateTable, TableOption};
 
 /// The options of COPY, with the table options that they stand for.
 const OPTIONS: [(&str, &str); 10] = [

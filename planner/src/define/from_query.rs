@@ -16,7 +16,7 @@ use super::{Definer, layer};
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::parse::{INTERVAL, type_from_text};
-use crate::statement::{
+use crate::syntax::{
     ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
 };
 use crate::types::type_sql;

@@ -10,7 +10,7 @@ use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
 use crate::resolve::resolve_returned;
-use crate::statement::CreateFunction;
+use crate::syntax::CreateFunction;
 use crate::types::type_sql;
 
 /// Returns whether CREATE FUNCTION refuses a name. Only the built-in functions of 0.1.0 are

@@ -7,7 +7,7 @@ use sqlparser::ast::Ident;
 
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
+use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 
 /// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
 pub(super) fn template(

@@ -24,8 +24,8 @@ use crate::inspect::describe;
 use crate::parse::parse_script_in;
 use crate::resolve::{resolve_query, resolve_result};
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{CreateMode, CreateTable, CreateView, Statement};
 use crate::steps::Step;
+use crate::syntax::{CreateMode, CreateTable, CreateView, Statement};
 use crate::{infer, privileges, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);

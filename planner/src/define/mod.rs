@@ -34,7 +34,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::passwords::Passwords;
 use crate::query;
 use crate::resolve::{is_built_in, resolve_query};
-use crate::statement::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
+use crate::syntax::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
 
 /// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {

@@ -14,7 +14,7 @@ use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::names::{Place, renamed_text};
 use crate::parse::parse_script_in;
-use crate::statement::{CreateMode, Statement};
+use crate::syntax::{CreateMode, Statement};
 
 /// The change of one name.
 pub(crate) struct Renaming {

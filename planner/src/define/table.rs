@@ -14,7 +14,7 @@ use crate::expression::expression_type;
 use crate::parse::INTERVAL;
 use crate::query::is_writable;
 use crate::resolve::resolve_expression;
-use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
+use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 use crate::table_options::{absolute_url, check_options, is_path};
 use crate::types::type_sql;
 use crate::{hidden_options, infer};

@@ -23,7 +23,7 @@ use self::expressions::{Comparison, attach_probes};
 use crate::bind::{Probes, probe_expression, probe_query};
 use crate::context::QueryContext;
 use crate::resolve::{resolve_expression, resolve_query};
-use crate::statement::{ColumnClauseKind, CreateTable, Statement};
+use crate::syntax::{ColumnClauseKind, CreateTable, Statement};
 
 /// A place where the dialects differ.
 #[derive(Debug, Clone, PartialEq, Eq)]

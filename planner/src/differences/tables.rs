@@ -13,8 +13,8 @@ use super::wording::contrast;
 use super::{Difference, Place};
 use crate::context::QueryContext;
 use crate::error::span_from;
-use crate::statement::Insert;
 use crate::stream::{TimeColumn, time_of, unaliased};
+use crate::syntax::Insert;
 
 /// The window functions whose results depend on the order of peers, whatever their frame.
 const BY_POSITION: &[&str] =

@@ -14,7 +14,7 @@ use super::*;
 use crate::context::Session;
 use crate::parse::parse_script;
 use crate::resolve::resolve_expression;
-use crate::statement::Statement;
+use crate::syntax::Statement;
 
 /// One row: a BIGINT, a STRING, a TIMESTAMP(3) of 2024-02-09 17:05:03.007, and a null STRING.
 fn row() -> RecordBatch {

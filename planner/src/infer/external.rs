@@ -11,7 +11,7 @@ use sqlparser::ast::Ident;
 use super::{add_found, scope};
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrors};
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 
 /// Returns the table that `catalog.database.table` stands for. The caller checks the user's rights.
 ///

@@ -32,7 +32,7 @@ use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
 use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::type_from_text;
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 use crate::table_options::{absolute_url, check_options, is_relative};
 
 /// The option that names the files.

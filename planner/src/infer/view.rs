@@ -9,7 +9,7 @@ use sqlparser::tokenizer::{Location, Span};
 use crate::context::Session;
 use crate::hint;
 use crate::parse::{Source, parse_script};
-use crate::statement::{CreateView, Statement};
+use crate::syntax::{CreateView, Statement};
 use crate::table_options::{absolute_url, is_relative};
 use crate::types::text_sql;
 use crate::visit::visit_mut;

@@ -8,7 +8,7 @@ use super::StatementParser;
 use super::table::Elements;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::settings::PARALLELISM_MAX;
-use crate::statement::{Alteration, MaintenanceClause, Statement, TableCommand, TableName};
+use crate::syntax::{Alteration, MaintenanceClause, Statement, TableCommand, TableName};
 
 const REPLACE: &str = "create another table and copy the rows; if the table has a 'path', \
     CREATE OR REPLACE TABLE keeps its files";

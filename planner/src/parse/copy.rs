@@ -6,7 +6,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::{RainstormDialect, StatementParser};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{Statement, TableCommand, TableOption};
+use crate::syntax::{Statement, TableCommand, TableOption};
 
 impl StatementParser<'_> {
     /// Parses what follows the word COPY.

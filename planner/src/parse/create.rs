@@ -6,7 +6,7 @@ use sqlparser::tokenizer::{Span, Token};
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::statement::{CreateMode, CreateView, Statement};
+use crate::syntax::{CreateMode, CreateView, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_create(&mut self) -> Result<Statement, SqlError> {

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::statement::{Drop, ObjectKind, Statement, TableCommand, ViewCommand};
+use crate::syntax::{Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 
 impl StatementParser<'_> {
     /// Parses what follows the word DROP.

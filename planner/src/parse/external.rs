@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Span, Token};
 use super::names::{is_own_catalog, joined};
 use super::{StatementParser, in_other_database};
 use crate::error::SqlError;
-use crate::statement::{CatalogCommand, CreateMode, ExternalCommand, Show, Statement, TableOption};
+use crate::syntax::{CatalogCommand, CreateMode, ExternalCommand, Show, Statement, TableOption};
 
 /// The option that has the transforms of PARTITIONED BY.
 const PARTITIONING: &str = "partitioning";

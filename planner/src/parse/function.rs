@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Token;
 use super::types::parse_type;
 use super::{StatementParser, parse_script_in, snippet};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{CreateFunction, CreateMode, Statement};
+use crate::syntax::{CreateFunction, CreateMode, Statement};
 use crate::visit::change_expressions;
 
 /// The options that change nothing, because a body is inlined.

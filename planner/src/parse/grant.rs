@@ -6,8 +6,8 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::Privilege;
-use crate::statement::{CatalogCommand, CreateMode, Grant, Granted, Listing, Statement};
+use crate::syntax::Privilege;
+use crate::syntax::{CatalogCommand, CreateMode, Grant, Granted, Listing, Statement};
 
 /// The privileges for features that do not exist. They are accepted and have no effect.
 const IGNORED: [&str; 3] = ["REFERENCES", "TRIGGER", "MAINTAIN"];

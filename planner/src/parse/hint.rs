@@ -15,7 +15,7 @@ use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, ORDERED, TABLE};
 use crate::settings::parse_duration;
-use crate::statement::{Statement, TableCommand, TableOption, Verb, Write};
+use crate::syntax::{Statement, TableCommand, TableOption, Verb, Write};
 use crate::visit::visit_mut;
 
 const STATE_TTL: &str = "STATE_TTL";

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::statement::{CreateMode, IndexCommand, Statement, ViewCommand};
+use crate::syntax::{CreateMode, IndexCommand, Statement, ViewCommand};
 
 fn statement(command: IndexCommand) -> Statement {
     Statement::Materialized(Box::new(ViewCommand::Index(command)))

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{LikeFeature, LikeStrategy, TableOption};
+use crate::syntax::{LikeFeature, LikeStrategy, TableOption};
 
 impl StatementParser<'_> {
     /// Parses the table after LIKE, and adds the strategies that follow it to `options`.

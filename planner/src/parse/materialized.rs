@@ -10,7 +10,7 @@ use super::interval::length_ms;
 use super::tokens::is_word;
 use super::{StatementParser, pipeline};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{
+use crate::syntax::{
     CreateMode, CreateView, PipelineCommand, Replacement, Statement, TableName, ViewAlteration,
     ViewCommand, ViewSetting,
 };

@@ -6,7 +6,7 @@ use rainstorm_core::semantics::Dialect;
 
 use crate::error::{SqlError, SqlErrorCode};
 use crate::settings::Settings;
-use crate::statement::{CreateView, TableOption};
+use crate::syntax::{CreateView, TableOption};
 
 /// Reads the options of CREATE VIEW.
 ///

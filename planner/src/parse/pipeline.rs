@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::statement::{
+use crate::syntax::{
     CreateMode, CreateSink, PipelineCommand, RemoteTable, SourceCommand, Statement, TableName,
     ViewCommand,
 };

@@ -11,7 +11,7 @@ use super::StatementParser;
 use super::tokens::is_word;
 use super::types::parse_type;
 use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{CreateFunction, CreateMode, Statement};
+use crate::syntax::{CreateFunction, CreateMode, Statement};
 
 impl StatementParser<'_> {
     /// Returns whether the rest of the statement has LANGUAGE PYTHON.

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::error::{SqlError, unsupported};
 use crate::parse::names::{Place, each_name, joined};
-use crate::statement::{Statement, TableCommand};
+use crate::syntax::{Statement, TableCommand};
 
 /// Joins the parts of each table's name. If columns are named as `schema.table.column`, it returns the
 /// tokens without those schemas, to be parsed again. `inner` has its [`inner_names`].

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{StatementParser, snippet};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{Insert, Statement, TableCommand};
+use crate::syntax::{Insert, Statement, TableCommand};
 
 impl StatementParser<'_> {
     /// Parses what follows the word INSERT in a statement set.

@@ -4,7 +4,7 @@ use sqlparser::keywords::Keyword;
 
 use super::{StatementParser, external};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{
+use crate::syntax::{
     CatalogCommand, CreateMode, Destination, ExternalCommand, Object, Statement, TableName,
 };
 

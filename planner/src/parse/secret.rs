@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{CreateMode, SecretCommand, SecretValue, Statement};
+use crate::syntax::{CreateMode, SecretCommand, SecretValue, Statement};
 
 const NAME_LENGTH_MAX: usize = 128;
 

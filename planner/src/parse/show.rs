@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 use super::names::is_own_catalog;
 use super::{StatementParser, external};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{CatalogCommand, ExternalCommand, NameFilter, Show, Statement};
+use crate::syntax::{CatalogCommand, ExternalCommand, NameFilter, Show, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {

@@ -11,7 +11,7 @@ use super::interval::length_ms;
 use super::tokens::is_word;
 use super::{StatementParser, depth, pipeline};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{PipelineCommand, Statement, Subscribe, TableName, ViewCommand};
+use crate::syntax::{PipelineCommand, Statement, Subscribe, TableName, ViewCommand};
 
 /// A token that is no space, with its index among the tokens of its statement.
 type Indexed<'a> = (usize, &'a TokenWithSpan);

@@ -11,7 +11,7 @@ use super::tokens::is_word;
 use super::types::{parse_column_type, parse_nullable};
 use super::{RainstormDialect, StatementParser, external};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::statement::{
+use crate::syntax::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateTable, ExternalCommand, Identity, Metadata,
     Statement, TableCommand, TableOption,
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, Insert, ObjectKind};
+use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, Insert, ObjectKind};
 use crate::types::type_sql;
 
 fn parse_one(sql: &str) -> Statement {

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 use super::StatementParser;
 use super::tokens::is_word;
 use crate::error::SqlError;
-use crate::statement::{PipelineCommand, Statement};
+use crate::syntax::{PipelineCommand, Statement};
 use crate::transaction::{
     Isolation, LockMode, LockTables, Modes, TransactionCommand, TransactionStep,
 };

@@ -11,9 +11,9 @@ use sqlparser::tokenizer::{Span, Token};
 
 use super::StatementParser;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::statement::{CreateMode, Statement};
-use crate::user::TokenAction;
-use crate::user::{Password, Role, UserCommand};
+use crate::syntax::{CreateMode, Statement};
+use crate::users::TokenAction;
+use crate::users::{Password, Role, UserCommand};
 
 /// The longest name that PostgreSQL's clients send.
 const NAME_LENGTH_MAX: usize = 63;

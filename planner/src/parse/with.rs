@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{StatementParser, snippet, write_verb};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{Statement, TableCommand, Write, WritingWith};
+use crate::syntax::{Statement, TableCommand, Write, WritingWith};
 
 /// Returns whether the tokens begin with a WITH clause that has INSERT, UPDATE or DELETE.
 pub(crate) fn has_writing_with<'a>(mut tokens: impl Iterator<Item = &'a Token> + Clone) -> bool {

@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Token;
 use super::{StatementParser, own_name};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::names::each_table;
-use crate::statement::{OnConflict, Statement, TableCommand, Verb, Write};
+use crate::syntax::{OnConflict, Statement, TableCommand, Verb, Write};
 
 /// Returns INSERT, UPDATE or DELETE if the tokens are such a statement, possibly after WITH.
 pub(crate) fn write_verb<'a>(mut tokens: impl Iterator<Item = &'a Token>) -> Option<Keyword> {

@@ -9,7 +9,7 @@ use sqlparser::ast::{Expr, Select, SelectItem, Visit, Visitor};
 
 use crate::bind::{corrected_call, name_of};
 use crate::settings::Settings;
-use crate::statement::{
+use crate::syntax::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
 };
 use crate::visit::visit;

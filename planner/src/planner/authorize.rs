@@ -9,8 +9,8 @@ use crate::access::{self, Rights, record_owners};
 use crate::context::{SearchPath, Session};
 use crate::error::SqlErrors;
 use crate::privileges::{self, Holder};
-use crate::statement::{ParsedStatement, Statement};
-use crate::user::{Role, SUBMITTER, User};
+use crate::syntax::{ParsedStatement, Statement};
+use crate::users::{Role, SUBMITTER, User};
 
 impl ScriptPlanner<'_> {
     /// Takes the user from the variables of the script.

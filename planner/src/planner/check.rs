@@ -15,8 +15,8 @@ use crate::parse::{self, ParseAttempt, Template};
 use crate::passwords::Passwords;
 use crate::query;
 use crate::settings::TimelineUse;
-use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 use crate::steps::{JobPlan, Script, Step};
+use crate::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 
 impl Planner {
     /// Does the work of [`check`](Self::check), with the planner's own types.

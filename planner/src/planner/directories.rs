@@ -10,8 +10,8 @@ use super::ScriptPlanner;
 use crate::context::Session;
 use crate::define::{self, chosen_directory, log_of};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::statement::{CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 use crate::steps::{Purge, Step};
+use crate::syntax::{CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 
 impl ScriptPlanner<'_> {
     /// Plans DROP TABLE … PURGE. The earlier statements of the script may still read the table.

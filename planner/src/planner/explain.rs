@@ -7,8 +7,8 @@ use sqlparser::tokenizer::Span;
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::resolve::resolve_query;
-use crate::statement::{NameFilter, ParsedStatement, Statement, TableCommand};
 use crate::steps::{Step, TimedStep};
+use crate::syntax::{NameFilter, ParsedStatement, Statement, TableCommand};
 use crate::{query, show};
 
 impl ScriptPlanner<'_> {

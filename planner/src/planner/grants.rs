@@ -10,9 +10,9 @@ use super::ScriptPlanner;
 use crate::access::CURRENT_USER;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::privileges::{Holder, roles_of};
-use crate::statement::{Grant, Granted, Object};
 use crate::steps::Step;
-use crate::user::{Role, User, UserCommand, name_of};
+use crate::syntax::{Grant, Granted, Object};
+use crate::users::{Role, User, UserCommand, name_of};
 
 /// The name under which PostgreSQL's catalog shows the admins as an owner.
 const ADMINS: &str = "rainstorm";

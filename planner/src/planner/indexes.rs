@@ -12,8 +12,8 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::INTERVAL;
 use crate::privileges::is_visible;
-use crate::statement::IndexCommand;
 use crate::steps::Step;
+use crate::syntax::IndexCommand;
 use crate::{define, show};
 
 impl ScriptPlanner<'_> {

@@ -15,7 +15,7 @@ use crate::context::{QueryContext, Session};
 use crate::define::Dependency;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::settings::TimelineUse;
-use crate::statement::Statement;
+use crate::syntax::Statement;
 use crate::types::identifier_sql;
 use crate::{parse, privileges, query};
 

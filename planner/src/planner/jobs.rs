@@ -5,8 +5,8 @@ use sqlparser::tokenizer::Span;
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::query::{self, BoundInsert};
-use crate::statement::Insert;
 use crate::steps::Step;
+use crate::syntax::Insert;
 
 impl ScriptPlanner<'_> {
     pub(super) fn insert(&mut self, bound: Vec<BoundInsert>) -> Result<(), SqlErrors> {

@@ -8,10 +8,10 @@ use crate::error::SqlErrors;
 use crate::passwords::Passwords;
 use crate::privileges::Holder;
 use crate::show::{self, text_rows};
-use crate::statement::{Listing, Show};
 use crate::steps::Step;
+use crate::syntax::{Listing, Show};
 use crate::types::identifier_sql;
-use crate::user::{Role, name_of};
+use crate::users::{Role, name_of};
 
 impl ScriptPlanner<'_> {
     /// Lists the objects of one schema, or else those on the search path.

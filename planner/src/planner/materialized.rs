@@ -17,10 +17,10 @@ use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{
+use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
+use crate::syntax::{
     CreateView, Drop, ObjectKind, Subscribe, TableName, ViewAlteration, ViewCommand,
 };
-use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
 use crate::{parse, show};
 
 pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {

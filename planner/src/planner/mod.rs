@@ -49,12 +49,10 @@ use crate::privileges::{Accounts, Needs};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_result;
 use crate::settings::{InvalidSetting, SetOutcome};
-use crate::statement::{
-    DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
-};
 use crate::steps::{PipelineStep, RUN_ID, Script, Step, TimedStep};
 use crate::stored::StoredCatalog;
-use crate::user::User;
+use crate::syntax::{DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand};
+use crate::users::User;
 use crate::visit::{CancelScope, check_cancelled};
 use crate::{stored, transaction};
 

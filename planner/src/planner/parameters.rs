@@ -15,8 +15,8 @@ use crate::bind::bind_query;
 use crate::context::{QueryContext, Session};
 use crate::parse::names::Qualified;
 use crate::resolve::{labelled_field, resolve_with_parameters};
-use crate::statement::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
 use crate::steps::Script;
+use crate::syntax::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
 use crate::visit::change_expressions;
 use crate::{parse, query};
 

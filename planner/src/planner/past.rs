@@ -12,8 +12,8 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::query::is_writable;
 use crate::settings::ReadSettings;
-use crate::statement::{Statement, TableCommand, Verb};
 use crate::steps::Step;
+use crate::syntax::{Statement, TableCommand, Verb};
 
 impl ScriptPlanner<'_> {
     /// Plans a statement whose query reads all relations at an earlier timestamp.

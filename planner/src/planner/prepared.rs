@@ -10,8 +10,8 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::parse::names::Qualified;
 use crate::prepared::{Execute, NamedCommand, Prepare, StatementText, Value, ValueType};
-use crate::statement::{CatalogCommand, Statement};
 use crate::steps::Step;
+use crate::syntax::{CatalogCommand, Statement};
 use crate::{parse, query};
 
 /// The most prepared statements of a session. Its client keeps a copy of them all.

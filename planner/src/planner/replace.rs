@@ -12,8 +12,8 @@ use sqlparser::tokenizer::Span;
 use super::{Planner, ScriptPlanner};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use crate::steps::{PipelineStep, Step};
+use crate::syntax::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use crate::{define, show};
 
 fn invalid(span: Span, message: String) -> SqlError {

@@ -9,9 +9,9 @@ use crate::context::no_schema;
 use crate::define::{self, Renaming};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::settings::SEARCH_PATH;
-use crate::statement::{CatalogCommand, Destination, Statement, TableName};
 use crate::steps::Step;
-use crate::user::User;
+use crate::syntax::{CatalogCommand, Destination, Statement, TableName};
+use crate::users::User;
 
 fn invalid(name: &Ident, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)

@@ -15,11 +15,11 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::privileges::is_visible;
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{
+use crate::steps::{JobPlan, PipelineStep, Step, ViewAction};
+use crate::syntax::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
     TableOption,
 };
-use crate::steps::{JobPlan, PipelineStep, Step, ViewAction};
 use crate::types::identifier_sql;
 use crate::{define, parse};
 

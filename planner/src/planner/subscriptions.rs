@@ -14,8 +14,8 @@ use super::ScriptPlanner;
 use crate::define;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::query::{bind_row_filter, timestamp_of};
-use crate::statement::{PipelineCommand, Statement, Subscribe, ViewCommand};
 use crate::steps::{PipelineStep, Step, Subscription, SubscriptionOptions};
+use crate::syntax::{PipelineCommand, Statement, Subscribe, ViewCommand};
 
 fn invalid(span: Span, message: impl Into<String>) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message.into())

@@ -14,10 +14,10 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::infer;
 use crate::query::{self, BoundInsert, BoundWrite};
 use crate::resolve::{resolve_query, resolve_result};
-use crate::statement::{
+use crate::steps::{CreatedTable, Step};
+use crate::syntax::{
     Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
 };
-use crate::steps::{CreatedTable, Step};
 
 impl ScriptPlanner<'_> {
     pub(super) fn table_command(

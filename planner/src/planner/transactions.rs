@@ -8,14 +8,14 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::query::{self, BoundWrite};
 use crate::settings::TimelineUse;
-use crate::statement::{
+use crate::steps::Step;
+use crate::syntax::{
     CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, ParsedStatement,
     PipelineCommand, SecretCommand, SourceCommand, Statement, TableCommand, Verb, ViewCommand,
     Write,
 };
-use crate::steps::Step;
 use crate::transaction::{LockMode, LockTables, Modes, TransactionCommand, TransactionStep};
-use crate::user::UserCommand;
+use crate::users::UserCommand;
 
 const OUTSIDE: &str = "run it outside a transaction; in a driver, turn on autocommit";
 

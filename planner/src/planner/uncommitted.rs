@@ -9,7 +9,7 @@ use rainstorm_catalog::{Catalog, MaterializedView, Relation, TableDefinition, Vi
 use super::ScriptPlanner;
 use crate::parse::parse_script_in;
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{Statement, TableCommand};
+use crate::syntax::{Statement, TableCommand};
 
 impl ScriptPlanner<'_> {
     /// Lets definitions use the new views as if they were built.

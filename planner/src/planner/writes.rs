@@ -10,8 +10,8 @@ use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::query::{self, BoundInsert, BoundWrite};
 use crate::settings::{Settings, TimelineUse};
-use crate::statement::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
 use crate::steps::Step;
+use crate::syntax::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
 
 impl ScriptPlanner<'_> {
     /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.

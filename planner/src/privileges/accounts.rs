@@ -3,7 +3,7 @@
 use imbl::OrdMap;
 use rainstorm_base::ids::unique_id;
 
-use crate::user::{Role, UserCommand, name_of};
+use crate::users::{Role, UserCommand, name_of};
 
 /// The identity and the role of each user. Cheap to clone.
 #[derive(Debug, Clone, Default)]

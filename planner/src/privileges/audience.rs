@@ -4,7 +4,7 @@ use rainstorm_catalog::{Catalog, Materialization, Namespace, Privilege, TableDef
 use rainstorm_core::secret::MASK;
 
 use super::{Accounts, Holder};
-use crate::user::Role;
+use crate::users::Role;
 
 /// The reader of a message. The default one may be told everything.
 #[doc(hidden)]
@@ -67,7 +67,7 @@ impl Accounts {
     #[must_use]
     pub fn why_forbidden(&self, sink: &TableDefinition, catalog: &Catalog) -> Option<String> {
         let owner = catalog.owner(Namespace::Relation, &sink.name).filter(|_| sink.is_sink())?;
-        let name = crate::user::name_of(owner);
+        let name = crate::users::name_of(owner);
         let Some(holder) = Holder::of(owner, catalog, self) else {
             return Some(format!(
                 "its owner '{name}' has been dropped; give it another with ALTER SINK … OWNER TO"

@@ -13,9 +13,9 @@ use sqlparser::tokenizer::Span;
 
 use super::{Accounts, Checked, denied};
 use crate::parse::parse_script_in;
-use crate::statement::{ParsedStatement, Statement};
+use crate::syntax::{ParsedStatement, Statement};
 use crate::system_tables::system_tables;
-use crate::user::{Role, name_of};
+use crate::users::{Role, name_of};
 
 /// A user or a role, with the catalog in which it has its privileges.
 #[derive(Debug, Clone)]

@@ -12,7 +12,7 @@ use rainstorm_catalog::{
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, Holder, Needs, denied};
-use crate::user::Role;
+use crate::users::Role;
 
 thread_local! {
     static READING: RefCell<Option<Reading>> = const { RefCell::new(None) };

@@ -32,7 +32,7 @@ use crate::lower::physical;
 use crate::metadata_columns::MetadataColumns as _;
 use crate::parse::INTERVAL;
 use crate::resolve::{default_of, parse_constraint, resolve_expression, written_columns};
-use crate::statement::Insert;
+use crate::syntax::Insert;
 use crate::types::{type_sql, with_declared_digits};
 
 /// Matches the columns of a coerced query with the INSERT's target columns by position.

@@ -32,9 +32,9 @@ use crate::rejects::{Rejects, tables_of};
 use crate::resolve::resolve_insert;
 use crate::rewrite::{Optimization, first_rows, keep_all_groups, rewrite};
 use crate::settings::{RuntimeMode, Settings};
-use crate::statement::Insert;
 use crate::steps::JobPlan;
 use crate::stream::{Results, derive};
+use crate::syntax::Insert;
 use crate::{infer, privileges};
 
 /// An INSERT that is bound to the tables, views and functions at its position in the script. Later

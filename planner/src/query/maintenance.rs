@@ -10,8 +10,8 @@ use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::inspect::check_sink;
-use crate::statement::MaintenanceClause;
 use crate::steps::Step;
+use crate::syntax::MaintenanceClause;
 
 /// Plans a statement on a table, whose name is at `span`.
 ///

@@ -27,7 +27,7 @@ use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::system_tables::system_tables;
 use crate::types::type_sql;
-use crate::user::name_of;
+use crate::users::name_of;
 use crate::visit::Rewrite as _;
 use crate::walk::any_node;
 

@@ -12,7 +12,7 @@ use super::{Resolver, Target};
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::parse_script_in;
-use crate::statement::{Insert, Statement, is_default};
+use crate::syntax::{Insert, Statement, is_default};
 use crate::visit::visit;
 
 /// Parses the SQL of a DEFAULT or a CHECK. The positions in the result do not refer to the script.

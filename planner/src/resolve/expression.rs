@@ -35,7 +35,7 @@ use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, sugg
 use crate::parse::interval;
 use crate::parse::names::WINDOW_FUNCTIONS;
 use crate::parse::pattern::PATTERN_FUNCTIONS;
-use crate::statement::ObjectKind;
+use crate::syntax::ObjectKind;
 use crate::visit::visit_expressions;
 
 /// Other functions that binding knows without a registry.

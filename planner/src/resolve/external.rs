@@ -13,7 +13,7 @@ use sqlparser::ast::{
 
 use super::Resolver;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::statement::TableOption;
+use crate::syntax::TableOption;
 use crate::{hint, infer, privileges};
 
 impl Resolver<'_> {

@@ -41,7 +41,7 @@ pub(crate) use self::postgres::Target;
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::infer;
-use crate::statement::{Insert, ObjectKind};
+use crate::syntax::{Insert, ObjectKind};
 use crate::table_options::check_hint;
 use crate::visit::visit_mut;
 pub(crate) use expanded_size::check_expanded_size;

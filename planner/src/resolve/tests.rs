@@ -7,8 +7,8 @@ use rainstorm_functions::{Registry, registry};
 
 use super::*;
 use crate::context::Session;
-use crate::statement::Statement;
 use crate::steps::Script;
+use crate::syntax::Statement;
 use crate::{Planner, parse};
 
 fn clock() -> ClockRef {

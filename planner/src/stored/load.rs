@@ -12,7 +12,7 @@ use crate::context::Session;
 use crate::define::Definer;
 use crate::error::SqlErrors;
 use crate::hidden_options::QUERY;
-use crate::statement::Statement;
+use crate::syntax::Statement;
 
 /// Adds the object of a CREATE statement to the session's catalog, and returns its name.
 pub(super) fn define<'a>(

@@ -13,7 +13,7 @@ use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::hidden_options;
 use crate::parse::{self, ParseAttempt};
-use crate::statement::ObjectKind;
+use crate::syntax::ObjectKind;
 
 /// What follows each statement.
 const END: &str = ";\n\n";

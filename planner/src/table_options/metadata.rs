@@ -9,7 +9,7 @@ use sqlparser::tokenizer::Span;
 use crate::check::types::{is_ambiguous_cast, same_shape};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::metadata_columns::MetadataColumns as _;
-use crate::statement::ColumnClause;
+use crate::syntax::ColumnClause;
 use crate::types::type_sql;
 
 /// Checks the metadata columns of a table. `clauses` are the columns that the statement declares.

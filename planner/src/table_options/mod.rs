@@ -21,7 +21,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::hidden_options::is_hidden;
 use crate::metadata_columns::MetadataColumns as _;
 use crate::passwords::{is_secret_key, is_url_key};
-use crate::statement::{ColumnClause, TableOption};
+use crate::syntax::{ColumnClause, TableOption};
 
 /// Returns whether an option of a table is declared as a path.
 pub(crate) fn is_path(table: &TableDefinition, key: &str) -> bool {

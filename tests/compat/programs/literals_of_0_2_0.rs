@@ -16,6 +16,7 @@ use rainstorm_jobs::codec::{decode_graph, encode_graph, functions};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_planner::user::{Role, TokenAction, UserCommand};
 
 #[tokio::test]
 async fn a_graph_with_a_literal_of_job_settings_is_sent_and_runs() {
@@ -59,4 +60,26 @@ fn a_literal_of_an_empty_task_snapshot_is_the_default() {
         alignment: Duration::ZERO,
     };
     assert_eq!(format!("{empty:?}"), format!("{:?}", TaskSnapshot::default()));
+}
+
+#[test]
+fn matches_of_roles_and_token_actions_are_exhaustive() {
+    let clock: ClockRef = Arc::new(SystemClock);
+    let text = "CREATE USER ada PASSWORD 'a long password' ROLE writer; SHOW TOKENS";
+    let script = Script { text: text.to_owned(), ..Script::default() };
+    let describe = |step| match step {
+        Step::User(UserCommand::Create { role, .. }) => match role {
+            Role::Reader => "reader",
+            Role::Writer => "writer",
+            Role::Admin => "admin",
+        },
+        Step::User(UserCommand::Token { action, .. }) => match action {
+            TokenAction::Create { .. } => "create",
+            TokenAction::Drop { .. } => "drop",
+            TokenAction::Show => "show",
+        },
+        other => panic!("{other:?}"),
+    };
+    let steps = Planner::new(&clock).plan(&mut Session::default(), &script).unwrap();
+    assert_eq!(steps.into_iter().map(describe).collect::<Vec<_>>(), ["writer", "show"]);
 }

@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::State;
 use futures::future::join_all;
 use rainstorm_net::dial;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::chunks;
 use rainstorm_proto::chunks::chunks_client::ChunksClient;
 use rainstorm_proto::client::ListAdminStatesRequest;

@@ -11,7 +11,7 @@ use object_store::{GetOptions, ListResult, ObjectStoreExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rainstorm_core::Error;
 use rainstorm_core::storage::is_system_path;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -10,7 +10,7 @@ use rainstorm_jobs::record::{JobRecord, JobRecords};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::passwords::Passwords;
 use rainstorm_planner::prepared::StatementText;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::{
     Checkpoint, ExecuteRequest, Job, ListJobsRequest, Restore, SavepointRequest, Stage,

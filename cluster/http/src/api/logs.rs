@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::State;
 use rainstorm_logs::distributed::{Merge, Merged, Sources, StartedSearch, check, level_to_wire};
 use rainstorm_logs::{Found, Level};
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::logs::SearchRequest;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -31,7 +31,7 @@ use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::users::Identity;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_planner::user::Role as UserRole;
+use rainstorm_planner::users::Role as UserRole;
 use rainstorm_sql_service::service::error::Result;
 use rainstorm_sql_service::service::session::Session;
 

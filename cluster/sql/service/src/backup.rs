@@ -22,7 +22,7 @@ use rainstorm_planner::Planner;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::steps::Step;
-use rainstorm_planner::user::USER;
+use rainstorm_planner::users::USER;
 use rainstorm_proto::client::ExecuteRequest;
 
 use crate::events::Stop;

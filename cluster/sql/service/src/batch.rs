@@ -16,7 +16,7 @@ use rainstorm_core::postgres::label::Label;
 use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_formats::notes::InputNotes;
 use rainstorm_jobs::JobState;
-use rainstorm_planner::user::User;
+use rainstorm_planner::users::User;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 use rainstorm_runtime::batch_query;

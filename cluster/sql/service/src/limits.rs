@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::Error;
-use rainstorm_planner::user::{Role, User};
+use rainstorm_planner::users::{Role, User};
 
 use crate::users::log::AccessLog;
 

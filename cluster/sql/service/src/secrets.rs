@@ -8,7 +8,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_core::secret::{SecretKeys, SecretStore};
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::statement::{CreateMode, SecretCommand};
+use rainstorm_planner::syntax::{CreateMode, SecretCommand};
 use rainstorm_proto::client::execute_event::Event;
 
 use crate::events::{Events, Stop, send, show};

@@ -6,7 +6,7 @@ use rainstorm_catalog::syntax::tables::{
 };
 use sqlparser::ast::{Ident, With};
 
-use crate::statement::{
+use crate::syntax::{
     CatalogCommand, CreateTable, CreateView, Drop, ExternalCommand, Granted, IndexCommand, Insert,
     Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,
     TableName, Verb, ViewCommand, Write, WritingWith,

@@ -9,7 +9,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 use super::{Place, each_name};
 use crate::error::{SqlErrors, unsupported};
 use crate::parse::{Source, parse_script_in, split};
-use crate::statement::{PUBLIC, is_public};
+use crate::syntax::{PUBLIC, is_public};
 
 /// How many tokens may stand between a table and its alias: a hint, or FOR SYSTEM_TIME AS OF.
 const ALIAS_DISTANCE_MAX: usize = 32;

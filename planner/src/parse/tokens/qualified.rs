@@ -4,7 +4,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::{is_name, is_word, schema};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE};
+use crate::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 
 /// Removes the qualifiers from the tokens of a statement.
 ///

@@ -24,7 +24,7 @@ use sqlparser::ast::Ident;
 use self::parse::Literal;
 use super::{StatementText, Value};
 use crate::context::Session;
-use crate::statement::Insert;
+use crate::syntax::Insert;
 
 /// What INSERTs have in common if they differ only in their rows: the names of the table and the
 /// columns, each with its quote.

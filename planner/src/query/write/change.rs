@@ -32,7 +32,7 @@ use crate::query::system;
 use crate::rejects::Rejects;
 use crate::resolve::{Target, check_no_aggregates, resolve_assigned};
 use crate::settings::RuntimeMode;
-use crate::statement::{Identity, Verb, Write};
+use crate::syntax::{Identity, Verb, Write};
 use crate::types::identifier_sql;
 use crate::write::{ChangeQuery, Transient};
 

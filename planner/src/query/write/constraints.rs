@@ -18,7 +18,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
 use crate::lower::physical;
 use crate::resolve::{parse_constraint, resolve_expression, written_columns};
-use crate::statement::{Identity, Insert, is_default};
+use crate::syntax::{Identity, Insert, is_default};
 
 /// Binds the stored SQL of a CHECK to the physical columns of its table.
 ///

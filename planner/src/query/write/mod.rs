@@ -35,8 +35,8 @@ use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::explain::plan_text;
 use crate::resolve::resolve_insert;
-use crate::statement::{Insert, OnConflict, Verb, Write};
 use crate::steps::JobPlan;
+use crate::syntax::{Insert, OnConflict, Verb, Write};
 use crate::write::{WriteKind, WritePlan};
 
 /// A planned statement.

@@ -18,7 +18,7 @@ use crate::error::{SqlError, SqlErrors, unsupported};
 use crate::query::batch::BatchPlan;
 use crate::query::labels::label_query;
 use crate::resolve::{check_no_aggregates, resolve_result};
-use crate::statement::Write;
+use crate::syntax::Write;
 use crate::visit::visit_mut;
 use crate::write::Transient;
 

@@ -28,9 +28,9 @@ use crate::query::system;
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::{resolve_insert, written_columns};
 use crate::rewrite::{Optimization, rewrite};
-use crate::statement::{Insert, is_plain_values};
 use crate::steps::{JobPlan, QueryOutput};
 use crate::stream::Results;
+use crate::syntax::{Insert, is_plain_values};
 use crate::types::{coarser_unit, declared_length};
 
 /// The bound query of a resolved INSERT.

@@ -16,7 +16,7 @@ use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::parse::snippet;
 use crate::resolve::{fill_default, resolve_insert};
-use crate::statement::{Insert, Verb, Write};
+use crate::syntax::{Insert, Verb, Write};
 use crate::types::identifier_sql;
 use crate::write::Transient;
 

@@ -15,7 +15,7 @@ use super::dates::timestamp_add;
 use crate::error::{SqlError, SqlErrorCode, counted};
 use crate::parse::{call, snippet, tree};
 use crate::resolve::expression::plain_arguments;
-use crate::statement::DEFAULT_DATABASE;
+use crate::syntax::DEFAULT_DATABASE;
 
 /// The functions that are rewritten to other expressions, each with its number of arguments.
 pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[

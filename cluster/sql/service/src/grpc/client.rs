@@ -11,7 +11,7 @@ use rainstorm_core::ErrorKind;
 use rainstorm_core::storage::s3;
 use rainstorm_jobs::{CheckpointStore, WorkerId};
 use rainstorm_membership::{Member, Role};
-use rainstorm_planner::user::USER;
+use rainstorm_planner::users::USER;
 use rainstorm_proto::client::client_server::Client as ClientService;
 use rainstorm_proto::client::{
     CancelJobReply, CancelJobRequest, DrainMemberReply, DrainMemberRequest, ExecuteEvent,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
-use rainstorm_planner::user::USER;
+use rainstorm_planner::users::USER;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_server::Client as _;
 use rainstorm_proto::session::statements_server::Statements;

@@ -23,7 +23,7 @@ use rainstorm_core::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::Needs;
-use rainstorm_planner::user::name_of;
+use rainstorm_planner::users::name_of;
 use rainstorm_proto::session::append_reply::Refusal;
 use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat as WireFormat};
 use rainstorm_timeline::Opener;

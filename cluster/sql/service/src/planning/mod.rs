@@ -28,7 +28,7 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::steps::{JobPlan, Script, Step};
 use rainstorm_planner::transaction::SETTING_PREFIX;
-use rainstorm_planner::user::{USER, User};
+use rainstorm_planner::users::{USER, User};
 use rainstorm_planner::{Accounts, Needs, Planner};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Opener;

@@ -12,7 +12,7 @@ use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::transaction::TransactionLimits;
-use rainstorm_planner::user::User;
+use rainstorm_planner::users::User;
 use rainstorm_planner::{Accounts, Needs};
 
 use super::{ReplanInputs, is_durable};

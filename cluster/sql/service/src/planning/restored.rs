@@ -18,7 +18,7 @@ use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::steps::JobPlan;
-use rainstorm_planner::user::User;
+use rainstorm_planner::users::User;
 use rainstorm_proto::client::ExecuteRequest;
 
 use super::{Planned, ScriptPlanner, script_of};

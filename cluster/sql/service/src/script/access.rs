@@ -10,10 +10,10 @@ use rainstorm_core::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::steps::PipelineStep;
 use rainstorm_planner::steps::Step;
-use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
+use rainstorm_planner::syntax::SecretCommand;
+use rainstorm_planner::users::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Job};
 
 use super::{ScriptRun, Scripts};

@@ -12,7 +12,7 @@ use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 use rainstorm_planner::steps::CreatedTable;
 use rainstorm_planner::steps::{JobPlan, Step};
-use rainstorm_planner::user::User;
+use rainstorm_planner::users::User;
 
 use super::ScriptRun;
 use super::tables::created_by;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_catalog::Catalog;
-use rainstorm_planner::user::{Role, USER};
+use rainstorm_planner::users::{Role, USER};
 use rainstorm_planner::{Accounts, Audience};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed};

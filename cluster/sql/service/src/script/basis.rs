@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, Weak};
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Difference, Namespace};
 use rainstorm_planner::Needs;
-use rainstorm_planner::user::{Role, User};
+use rainstorm_planner::users::{Role, User};
 
 use crate::planning::{Planned, ScriptPlanner, Seen};
 use crate::session::catalog::Snapshot;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::Maintenance;
-use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::steps::Step;
+use rainstorm_planner::syntax::SecretCommand;
 use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
-use rainstorm_planner::user::{TokenAction, UserCommand};
+use rainstorm_planner::users::{TokenAction, UserCommand};
 use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::Description;
 

@@ -23,7 +23,7 @@ use rainstorm_planner::prepared::lookup::{AccessPath, KeyValue, Lookup, Shape};
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
-use rainstorm_planner::user::{USER, User, name_of};
+use rainstorm_planner::users::{USER, User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
 use rainstorm_relation as managed;

@@ -81,7 +81,7 @@ use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::Accounts;
 use rainstorm_planner::steps::{CreatedTable, RUN_ID, Step};
 use rainstorm_planner::transaction::TransactionLimits;
-use rainstorm_planner::user::{USER, User};
+use rainstorm_planner::users::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted};
 use rainstorm_timeline::Timestamp;

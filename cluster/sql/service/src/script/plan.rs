@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
-use rainstorm_planner::user::User;
+use rainstorm_planner::users::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 

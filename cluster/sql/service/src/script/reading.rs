@@ -17,7 +17,7 @@ use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::MONITOR_INTERVAL;
 use rainstorm_planner::settings::ReadSettings;
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, tables_of, with_small_sides_held};

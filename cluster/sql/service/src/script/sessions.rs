@@ -11,7 +11,7 @@ use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::storage::{SystemRows, SystemScan, SystemTables};
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::passwords::Passwords;
-use rainstorm_planner::user::{User, name_of};
+use rainstorm_planner::users::{User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use tokio::sync::mpsc;

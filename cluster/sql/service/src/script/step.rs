@@ -11,10 +11,10 @@ use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::time::Zone;
-use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::steps::{JobPlan, Step};
+use rainstorm_planner::syntax::SecretCommand;
 use rainstorm_planner::transaction::LockMode;
-use rainstorm_planner::user::UserCommand;
+use rainstorm_planner::users::UserCommand;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;

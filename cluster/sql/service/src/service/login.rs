@@ -1,7 +1,7 @@
 //! Asks the leader how a client logs in.
 
 use rainstorm_planner::prepared::{StatementText, Value};
-use rainstorm_planner::user::Role;
+use rainstorm_planner::users::Role;
 use rainstorm_proto::session::users_client::UsersClient;
 use rainstorm_proto::session::{GetLoginRequest, Login};
 

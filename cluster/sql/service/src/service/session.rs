@@ -15,7 +15,7 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
 use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, Transaction};
-use rainstorm_planner::user::{Role, STAGED_FILE};
+use rainstorm_planner::users::{Role, STAGED_FILE};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::session::sessions_client::SessionsClient;

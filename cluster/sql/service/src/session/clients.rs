@@ -12,7 +12,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_core::hash::hash_bytes;
-use rainstorm_planner::user::{USER, User};
+use rainstorm_planner::users::{USER, User};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use tokio_util::sync::CancellationToken;
 

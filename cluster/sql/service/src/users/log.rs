@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
-use rainstorm_planner::user::name_of;
+use rainstorm_planner::users::name_of;
 use rainstorm_proto::client::Failed;
 
 use super::NO_USER;

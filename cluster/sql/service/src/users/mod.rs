@@ -18,7 +18,7 @@ pub mod throttle;
 pub(crate) mod tokens;
 
 use rainstorm_jobs::record::JobRecord;
-use rainstorm_planner::user::{RESTRICTED, USER, User, name_of};
+use rainstorm_planner::users::{RESTRICTED, USER, User, name_of};
 use rainstorm_proto::client::Failed;
 
 pub(crate) use self::statements::rows_of;

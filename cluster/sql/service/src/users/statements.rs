@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::user::{Password, Role, User, UserCommand, name_of};
+use rainstorm_planner::users::{Password, Role, User, UserCommand, name_of};
 use rainstorm_proto::client::execute_event::Event;
 
 use super::logged_name;

@@ -9,7 +9,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::user::{ROLE, Role, SUBMITTER, USER, User, name_of};
+use rainstorm_planner::users::{ROLE, Role, SUBMITTER, USER, User, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use rainstorm_proto::session::{GetLoginRequest, Login};
 use serde::{Deserialize, Serialize};

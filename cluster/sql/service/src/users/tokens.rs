@@ -6,7 +6,7 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StringArray, TimestampMillisecondArray};
 use rainstorm_base::time::TimestampMs;
 use rainstorm_core::{Error, Result};
-use rainstorm_planner::user::{TokenAction, User};
+use rainstorm_planner::users::{TokenAction, User};
 use rainstorm_proto::client::execute_event::Event;
 use ring::digest::{SHA256, digest};
 

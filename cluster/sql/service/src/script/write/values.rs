@@ -17,7 +17,7 @@ use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::insert::{Shape, ValuesInsert};
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::{IMPLICIT_VARIABLE, TransactionLimits};
-use rainstorm_planner::user::{USER, name_of};
+use rainstorm_planner::users::{USER, name_of};
 use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Progress};

@@ -12,10 +12,8 @@ pub const USER: &str = "user of the script";
 /// The variable that holds the name of that user's role. Without it, the user is a reader.
 pub const ROLE: &str = "role of the user";
 /// The variable that is set if that user has logged in with a restricted token.
-#[doc(hidden)]
 pub const RESTRICTED: &str = "restriction of the user";
 /// The variable that holds the name of the user who submitted a resumed script, for its search path.
-#[doc(hidden)]
 pub const SUBMITTER: &str = "submitter of the script";
 /// The variable that holds the URL of a file with the user's own rows. The script may name it.
 pub const STAGED_FILE: &str = "file of the user";
@@ -24,7 +22,6 @@ pub const STAGED_FILE: &str = "file of the user";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// Does only what has been granted.
-    #[doc(hidden)]
     None,
     /// Queries the objects of the catalog.
     #[default]
@@ -147,7 +144,6 @@ pub enum TokenAction {
         lifetime: Option<Duration>,
     },
     /// CREATE TOKEN … RESTRICTED.
-    #[doc(hidden)]
     CreateRestricted {
         /// The token's name.
         name: String,

@@ -8,7 +8,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::{CreateTable, Insert, TableOption};
-use crate::statement::short_name;
+use crate::syntax::short_name;
 
 /// The keys under which constraints are among [`CreateTable::options`], because that struct can get
 /// no new field. The name of a column follows `DEFAULT_OF` and `IDENTITY_OF`.

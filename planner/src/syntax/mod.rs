@@ -27,7 +27,7 @@ pub use self::with::WritingWith;
 pub use self::write::Write;
 pub(crate) use self::write::{OnConflict, Verb, is_default, is_plain_values};
 use crate::transaction::TransactionCommand;
-use crate::user::UserCommand;
+use crate::users::UserCommand;
 #[doc(hidden)]
 pub use rainstorm_catalog::Privilege;
 pub(crate) use rainstorm_catalog::{
