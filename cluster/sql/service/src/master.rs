@@ -18,11 +18,13 @@ use crate::script::lookup::LookupPlans;
 use crate::script::mutable::StoppedFollowers;
 use crate::script::pipelines::Pipelines;
 use crate::script::pipelines::report::PipelineReport;
+use crate::script::purge::Purges;
+use crate::script::reading::Relations;
+use crate::script::sessions::Sessions;
 use crate::script::sources::health::SourceHealth;
 use crate::script::views::status::ViewStatus;
+use crate::script::write::Writes;
 use crate::script::{self, Scripts};
-use crate::session::clients::Clients;
-use crate::session::floors::Floors;
 use crate::statements::Statements;
 
 /// How long a master that stops writes the recent changes of tables to their files.
@@ -68,26 +70,28 @@ impl Master {
         let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers, runner.timeline()));
         let ingest = Arc::new(Ingest::new(&planner, runner.timeline(), &jobs, &node.connectors));
-        let scripts = Arc::new_cyclic(|scripts| Scripts {
-            pipelines: Pipelines::new(&node, &jobs, &planner, &runner, scripts),
-            lookups: LookupPlans::default(),
-            inserts: script::write::values::InsertPlans::default(),
-            key_locks: script::write::locks::KeyLocks::default(),
-            sequences: Arc::default(),
-            transactions: script::transaction::Transactions::default(),
-            floors: Floors::default(),
-            clients: Clients::new(&node.clock),
-            routers: crate::subscription::Routers::default(),
-            stopped_followers: StoppedFollowers::default(),
-            purging: tokio::sync::Mutex::default(),
-            batch: BatchQueries::new(&statements),
-            statements,
-            runner,
-            rescaler: Rescaler::new(&node.clock, &workers, &jobs),
-            planner,
-            admin,
-            jobs,
-            node,
+        let sessions = Sessions::new(&node.clock);
+        let scripts = Arc::new_cyclic(|scripts| {
+            let pipelines = Pipelines::new(&node, &jobs, &planner, &runner, scripts);
+            let timeline = runner.timeline();
+            Scripts {
+                relations: Relations::new(&pipelines),
+                writes: Writes::new(&node.connectors, timeline, &planner, &statements, &sessions),
+                purges: Purges::new(&pipelines),
+                pipelines,
+                sessions,
+                lookups: LookupPlans::default(),
+                routers: crate::subscription::Routers::default(),
+                stopped_followers: StoppedFollowers::default(),
+                batch: BatchQueries::new(&statements),
+                statements,
+                runner,
+                rescaler: Rescaler::new(&node.clock, &workers, &jobs),
+                planner,
+                admin,
+                jobs,
+                node,
+            }
         });
         let (storage, clock) =
             (scripts.node.connectors.storage.clone(), Arc::clone(&scripts.node.clock));
@@ -106,7 +110,7 @@ impl Master {
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
-        let purge = Arc::clone(&self.scripts).finish_purges();
+        let purge = Arc::clone(&self.scripts.purges).finish_interrupted();
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));
     }
 

@@ -55,10 +55,10 @@ impl SessionsService for SessionApi {
         let (master, CloseSessionRequest { session }) = (leader(&self.0)?, request.into_inner());
         let sessions = &master.scripts.planner.sessions;
         if let Some(open) = sessions.get(&session).and_then(|state| state.settings.transaction()) {
-            master.scripts.transactions.close(&open.id);
+            master.scripts.sessions.transactions.close(&open.id);
         }
         sessions.close(&session);
-        master.scripts.clients.close(&session);
+        master.scripts.sessions.clients.close(&session);
         Ok(Response::new(CloseSessionReply {}))
     }
 }

@@ -153,11 +153,11 @@ impl ScriptRun {
         needs: &Needs,
         steps: impl Future<Output = Result<(), Stop>>,
     ) -> Result<(), Stop> {
-        let Some(user) = self.user.as_ref().filter(|_| !needs.is_empty()) else {
+        let Some(user) = self.session.user.as_ref().filter(|_| !needs.is_empty()) else {
             return steps.await;
         };
         let planner @ ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
-        let transaction = self.transaction().map(|open| open.id.clone());
+        let transaction = self.session.transaction().map(|open| open.id.clone());
         let mut changes = catalog.changes();
         let revoked = async {
             loop {

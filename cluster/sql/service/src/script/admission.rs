@@ -51,7 +51,7 @@ impl ScriptRun {
                 _ => None,
             })
             .collect();
-        if self.session.is_empty() && steps.iter().any(|step| matches!(step, Step::View(_))) {
+        if self.session.name.is_empty() && steps.iter().any(|step| matches!(step, Step::View(_))) {
             return Err(invalid(
                 "a materialized view belongs to the catalog, and a script changes only its own \
                  definitions: use `rainstorm sql`"
@@ -59,11 +59,11 @@ impl ScriptRun {
             ));
         }
         let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(it) if super::pipeline::changes_catalog(it));
-        if self.session.is_empty() && steps.iter().any(changes_pipeline) {
+        if self.session.name.is_empty() && steps.iter().any(changes_pipeline) {
             let message = "views and sources belong to the catalog, and a script changes only its own definitions: use `rainstorm sql`";
             return Err(invalid(message.to_owned()));
         }
-        check_logs(steps, !self.session.is_empty())?;
+        check_logs(steps, !self.session.name.is_empty())?;
         if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
             let reason = if steps.iter().any(|step| matches!(step, Step::Write(_))) {
                 "the script changes rows without a job; use `rainstorm run` or `rainstorm sql`"
@@ -108,7 +108,7 @@ impl ScriptRun {
         if !self.named || numbers.is_empty() {
             return match self.restore {
                 // Statements of a session need not all be INSERTs.
-                Some(_) if self.session.is_empty() || !numbers.is_empty() => {
+                Some(_) if self.session.name.is_empty() || !numbers.is_empty() => {
                     self.check_restorable(&numbers).await
                 }
                 _ => Ok(()),
@@ -143,7 +143,7 @@ impl ScriptRun {
             record.last_run.get_or_insert_default().settings.clone_from(&self.settings);
             record.set_definitions(self.definitions.clone());
             if !self.is_resumed {
-                record.set_owner(self.user.as_ref().and_then(User::as_owner));
+                record.set_owner(self.session.user.as_ref().and_then(User::as_owner));
             }
         };
         records.update(&self.name, remember_settings).await?;

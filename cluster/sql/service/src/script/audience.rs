@@ -83,6 +83,9 @@ impl Scripts {
 impl ScriptRun {
     /// Returns what its user may be told now.
     pub(super) async fn audience(&self) -> Audience {
-        self.scripts.planner.audience(self.user.as_ref().map(|user| user.identity.as_str())).await
+        self.scripts
+            .planner
+            .audience(self.session.user.as_ref().map(|user| user.identity.as_str()))
+            .await
     }
 }

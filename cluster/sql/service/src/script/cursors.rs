@@ -47,7 +47,8 @@ impl ScriptRun {
                 Cursor { name, url: mark.relation.url().to_owned(), changed: None }
             } else {
                 let (timeline, planned) = (scripts.timeline().await?, [mark.relation]);
-                let (served, _) = scripts.served_now(&timeline, &planned, self.quoting).await?;
+                let (served, _) =
+                    scripts.relations.served_now(&timeline, &planned, self.session.quoting).await?;
                 timeline.open_cursor(&name, &served[0]).await?
             };
             cursor.add_to(&mut source.options);

@@ -34,7 +34,7 @@ impl ScriptRun {
             return Ok(self.follow_view(job).await);
         }
         let (mut rows_end, mut suspected_intervals) = (false, 0);
-        let (mut notices, mut was_waiting) = (Notices::new(self.quoting), false);
+        let (mut notices, mut was_waiting) = (Notices::new(self.session.quoting), false);
         let mut next_progress = self.scripts.node.clock.instant();
         let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
         loop {

@@ -8,8 +8,7 @@ use rainstorm_core::Error;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
-use super::Scripts;
-use super::reading::{Read, Reader};
+use super::reading::{Read, Reader, Relations};
 use crate::events::{Events, Stop, send};
 
 /// Returns the columns of SHOW HISTORY.
@@ -18,13 +17,13 @@ pub(super) fn history_columns() -> SchemaRef {
     Arc::new(Schema::new(names.map(|name| Field::new(name, DataType::Int64, false)).to_vec()))
 }
 
-impl Scripts {
+impl Relations {
     /// Returns the row of SHOW HISTORY.
     pub(super) async fn history_row(
         &self,
         relation: &Arc<Definition>,
     ) -> Result<RecordBatch, Error> {
-        let it = self.timeline().await?.history(relation).await?;
+        let it = self.timeline.open().await?.history(relation).await?;
         let values =
             [it.length.as_millis() as u64, it.earliest.0, it.changed.0, it.frontier.0, it.bytes];
         let column = |value: u64| Arc::new(Int64Array::from(vec![value as i64])) as ArrayRef;
@@ -39,7 +38,7 @@ impl Scripts {
         timeline: &Timeline,
         at: Timestamp,
     ) -> Result<Timestamp, Error> {
-        if at <= timeline.now() || at.ms() > self.node.clock.now_ms() {
+        if at <= timeline.now() || at.ms() > self.clock.now_ms() {
             return Ok(at);
         }
         Ok(at.min(timeline.confirmed_now().await?))
@@ -52,7 +51,7 @@ impl Scripts {
         as_of: Option<Timestamp>,
         events: &Events,
     ) -> Result<(), Stop> {
-        let time = as_of.filter(|at| at.lead(self.node.clock.now_ms()).is_none());
+        let time = as_of.filter(|at| at.lead(self.clock.now_ms()).is_none());
         let Some(lead) = time.and_then(|_| timeline.lead()) else { return Ok(()) };
         let warning = format!(
             "the timeline is {} s ahead of the clock, which has been set back; AS OF a time lacks the \

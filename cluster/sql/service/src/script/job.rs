@@ -80,7 +80,7 @@ impl ScriptRun {
             (_, None) => return Err(Stop::Cancelled(job.id.clone())),
         }
         if is_durable(&plan) {
-            self.note_write();
+            self.session.note_write();
             self.forget(number, &job.id).await;
         }
         if plan.analyzed {

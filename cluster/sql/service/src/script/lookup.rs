@@ -94,9 +94,9 @@ impl Scripts {
             None => Box::pin(self.plan_lookup(request, lookup.shape)).await,
         };
         let Some(plan) = plan else { return Ok(false) };
-        let floor = self.floors.of(request);
+        let floor = self.sessions.floors.of(request);
         let implicit = request.variables.get(IMPLICIT_VARIABLE);
-        let transaction = implicit.map(|id| self.implicit_transaction(id)).transpose()?;
+        let transaction = implicit.map(|id| self.sessions.transactions.implicit(id)).transpose()?;
         if let Some(transaction) = &transaction {
             if transaction.has_definitions() {
                 return Ok(false);
@@ -170,7 +170,7 @@ impl Scripts {
     ) -> Result<Option<Found>, Stop> {
         let plan = self.cached_plan(session, user, lookup.shape).await;
         let Some(plan) = plan.filter(|_| !lookup.values.is_empty()) else { return Ok(None) };
-        self.find(&plan, self.floors.named(client), &lookup.values, lookup.limit).await
+        self.find(&plan, self.sessions.floors.named(client), &lookup.values, lookup.limit).await
     }
 
     async fn cached_plan(
@@ -233,7 +233,7 @@ impl Scripts {
     ) -> Result<(managed::Snapshot, Vec<String>), Stop> {
         let relations = std::slice::from_ref(&plan.path.relation);
         let reader = Reader { floor, settings: plan.reads, quoting: plan.quoting };
-        let read = self.read(&plan.timeline, relations, &reader, false).boxed().await?;
+        let read = self.relations.read(&plan.timeline, relations, &reader, false).boxed().await?;
         let warnings = self
             .pipelines
             .staleness(&plan.lineage, plan.user.as_deref())

@@ -17,7 +17,7 @@
 //! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
 //! - [`subscribe`]: the subscribers of tables and views
 //! - [`full_disk`]: removes rows although the disks are full
-//! - [`sessions`]: lists and terminates the sessions of clients
+//! - [`sessions`], [`caller`]: the sessions of clients, and that of one script
 //! - [`history`]: reads the past of relations
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
@@ -27,6 +27,7 @@ pub(crate) mod admission;
 mod audience;
 pub(crate) mod background;
 mod basis;
+mod caller;
 pub(crate) mod conclusion;
 mod copy;
 pub(crate) mod cursors;
@@ -43,11 +44,11 @@ mod notices;
 mod pipeline;
 pub(crate) mod pipelines;
 mod plan;
-mod purge;
+pub(crate) mod purge;
 pub(crate) mod reading;
 mod remove;
 pub(crate) mod resume;
-mod sessions;
+pub(crate) mod sessions;
 pub(crate) mod sources;
 mod split;
 mod start;
@@ -78,33 +79,32 @@ use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
-use rainstorm_planner::Accounts;
 use rainstorm_planner::steps::{CreatedTable, RUN_ID, Step};
-use rainstorm_planner::transaction::TransactionLimits;
-use rainstorm_planner::users::{USER, User};
+use rainstorm_planner::users::USER;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted};
-use rainstorm_timeline::Timestamp;
+use rainstorm_timeline::{Timeline, Timestamp};
 use tokio::sync::mpsc;
 
 use self::background::with_background;
+use self::caller::Caller;
 use self::location::Location;
 use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
 use self::pipelines::Pipelines;
-use self::reading::Reader;
-use self::transaction::alterations::Checked;
+use self::purge::Purges;
+use self::reading::Relations;
+use self::sessions::Sessions;
+use self::transaction::alterations::PlannedWrites;
 use self::transaction::implicit::ImplicitControl;
-use self::transaction::{Current, Transactions};
 use self::views::warnings::ViewWarnings;
+use self::write::Writes;
 use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::quoting::Quoting;
 use crate::rescale::Rescaler;
-use crate::session::clients::{Client, Clients};
-use crate::session::floors::{Floor, Floors};
 use crate::statements::Statements;
 use crate::subscription::Routers;
 
@@ -122,17 +122,13 @@ pub(crate) struct Scripts {
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
     pub(crate) pipelines: Arc<Pipelines>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) relations: Relations,
+    pub(crate) writes: Writes,
+    pub(crate) purges: Arc<Purges>,
     pub(crate) lookups: LookupPlans,
-    pub(crate) inserts: write::values::InsertPlans,
-    pub(crate) key_locks: write::locks::KeyLocks,
-    pub(crate) sequences: Arc<write::sequences::Sequences>,
-    pub(crate) transactions: Transactions,
-    pub(crate) floors: Floors,
-    pub(crate) clients: Clients,
     pub(crate) routers: Routers,
     pub(crate) stopped_followers: StoppedFollowers,
-    /// Held while directories are marked for a purge, or deleted.
-    pub(crate) purging: tokio::sync::Mutex<()>,
 }
 
 /// Identifies a script that was submitted to an earlier leader.
@@ -143,6 +139,11 @@ pub(crate) struct Resumed {
 }
 
 impl Scripts {
+    /// Returns the timeline of this leader.
+    pub(crate) async fn timeline(&self) -> rainstorm_core::Result<Arc<Timeline>> {
+        self.runner.timeline().open().await
+    }
+
     /// Like [`execute`](Self::execute), but its messages may name any object.
     async fn execute_unmasked(
         self: Arc<Self>,
@@ -179,6 +180,19 @@ impl Scripts {
         let _ = send(&events, last).await;
     }
 
+    /// Answers a request if it is a lookup or an INSERT that needs no planning. Returns the timestamp of
+    /// its write, or 0.
+    async fn answer_unplanned(
+        &self,
+        request: &ExecuteRequest,
+        events: &Events,
+    ) -> Result<Option<Timestamp>, Stop> {
+        if self.answer_lookup(request, events).boxed().await? {
+            return Ok(Some(Timestamp::default()));
+        }
+        self.writes.answer_insert(request, events).boxed().await
+    }
+
     /// Returns the timestamp of the script's last write, or 0.
     async fn run(
         self: Arc<Self>,
@@ -193,16 +207,17 @@ impl Scripts {
             request.variables.remove(RUN_ID);
         }
         tables::identify_run(&mut request);
-        let alterations = self.transactions.alterations.count();
-        let mut current = self.enter_transaction(&request);
+        let mut writes = PlannedWrites::new(&self.sessions.transactions.alterations);
+        let mut current = self.sessions.transactions.enter(self.planner.transaction_of(&request));
         let name = resumed.as_ref().map(|resumed| &*resumed.name);
         let planned = self.plan(&mut request, name, &mut current, events).await;
         let planned = planned.inspect_err(|_| current.fail())?;
-        let mut script = ScriptRun::new(self, &request, &planned, current)?;
+        writes.may_replan =
+            resumed.is_none() && matches!(planned.steps.first(), Some(Step::Write(_)));
+        let session = Caller::new(&self, &request, &planned, current);
+        let mut script = ScriptRun::new(self, &request, &planned, session, writes)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();
-        script.alterations = alterations;
-        script.may_replan = resumed.is_none() && matches!(steps.first(), Some(Step::Write(_)));
         script.started_by = script.scripts.started_by(&request).await;
         let admitted = script.admit(&steps).await;
         script.undoing_on_error(admitted).await?;
@@ -222,17 +237,19 @@ impl Scripts {
         let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
         let ended =
             script.while_permitted(&planned.needs, script.steps(steps, events).boxed()).await;
-        if script.is_replanned() {
+        if script.writes.is_replanned() {
             let scripts = Arc::clone(&script.scripts);
             drop(script);
             return scripts.run_again(request, events).await;
         }
-        let ended = ended.map_err(|stop| script.quoting.stop(stop));
-        script.leave_transaction(&request, ends, &ended);
+        let ended = ended.map_err(|stop| script.session.quoting.stop(stop));
+        script.session.leave_transaction(&ended, |id| {
+            ends && script.scripts.planner.explicit_transaction_of(&request).as_ref() != Some(id)
+        });
         if ended.is_err() {
-            script.scripts.warn_of_unpurged(&purges, events).await;
+            script.scripts.purges.warn_of_unpurged(&purges, events).await;
         }
-        script.undoing_on_error(ended).await.map(|()| script.written.get())
+        script.undoing_on_error(ended).await.map(|()| script.session.written.get())
     }
 
     /// Like [`run`](Self::run), with a type that allows recursion.
@@ -250,12 +267,9 @@ impl Scripts {
 pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
-    user: Option<User>,
-    /// The client that waits for it.
-    client: Option<Arc<Client>>,
-    accounts: Accounts,
-    quoting: Quoting,
-    /// The user under which its jobs are listed. Unlike `user`, a resumed script keeps it.
+    session: Caller,
+    writes: PlannedWrites,
+    /// The user under which its jobs are listed. Unlike the session's user, a resumed script keeps it.
     started_by: Option<String>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
     pub(crate) named: bool,
@@ -274,8 +288,6 @@ pub(crate) struct ScriptRun {
     pub(crate) fresh: bool,
     /// The savepoint that one of its jobs starts from.
     pub(crate) from: Option<String>,
-    /// The name of its session, or empty for a standalone script.
-    pub(crate) session: String,
     /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
     /// What it took from the catalog and from files.
@@ -286,17 +298,6 @@ pub(crate) struct ScriptRun {
     timeouts: Vec<Option<Duration>>,
     /// The session time zone of each step.
     zones: Vec<Zone>,
-    reader: std::sync::Mutex<Reader>,
-    transaction: std::sync::Mutex<Current>,
-    limits: TransactionLimits,
-    /// The number of transactions that had altered tables when it was planned.
-    alterations: u64,
-    /// Whether it begins with a write, and so can start again if that finds its table altered.
-    may_replan: bool,
-    /// What its writes have found after locking their tables.
-    writes: std::sync::Mutex<Checked>,
-    /// The timestamp of its last write.
-    written: Floor,
     /// The inputs for planning its jobs at another parallelism.
     replan_inputs: Arc<ReplanInputs>,
     /// The steps that take checkpoints, if the script is named.
@@ -327,7 +328,8 @@ impl ScriptRun {
         scripts: Arc<Scripts>,
         request: &ExecuteRequest,
         planned: &Planned,
-        transaction: Current,
+        session: Caller,
+        writes: PlannedWrites,
     ) -> Result<Self, Stop> {
         let given_name = Some(request.job_name.clone()).filter(|name| !name.is_empty());
         let name = given_name.clone().or_else(|| planned.job_name.clone());
@@ -338,23 +340,12 @@ impl ScriptRun {
             0 => RestorePoint::Latest,
             epoch => RestorePoint::Epoch(Epoch(epoch)),
         });
-        let (floor, quoting) = (scripts.floors.of(request), Reader::quoting_for(planned));
-        let reader = Reader { floor, settings: planned.reads, quoting };
         Ok(Self {
-            client: scripts.clients.of(request),
             scripts,
-            reader: reader.into(),
-            transaction: transaction.into(),
-            limits: planned.transaction_limits(),
-            alterations: 0,
-            may_replan: false,
-            writes: std::sync::Mutex::default(),
-            written: Floor::default(),
+            session,
+            writes,
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
-            user: planned.user.clone(),
-            accounts: planned.accounts.clone(),
-            quoting: Quoting::allowed_if(planned.needs.hidden_reads() == 0),
             started_by: None,
             named,
             given_name,
@@ -365,7 +356,6 @@ impl ScriptRun {
             restore,
             fresh: request.fresh,
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
-            session: request.session.clone(),
             settings: planned.settings.clone(),
             definitions: planned.definitions.clone(),
             semantics: planned.semantics.clone(),
@@ -427,8 +417,9 @@ impl ScriptRun {
         }
         let (scripts, name) = (Arc::clone(&self.scripts), self.name.clone());
         let earlier = scripts.jobs.find_by_name(&name).map(|job| job.run());
-        let reports_contact =
-            !self.is_resumed && self.quoting == Quoting::Allowed && self.begins_with_server(&steps);
+        let reports_contact = !self.is_resumed
+            && self.session.quoting == Quoting::Allowed
+            && self.begins_with_server(&steps);
         // The events of a detached script are discarded.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
         tokio::spawn(async move { while unread.recv().await.is_some() {} });

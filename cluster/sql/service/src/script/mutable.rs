@@ -226,7 +226,7 @@ impl ScriptRun {
             if !scripts.pipelines.is_out_of_service(
                 &step.name,
                 &snapshot.catalog,
-                self.reader().floor.get(),
+                self.session.reader().floor.get(),
             ) {
                 deadline = clock.instant() + RECOVERY_TIMEOUT;
             } else if clock.instant() >= deadline || is_suspended(&step.name, &snapshot.catalog) {

@@ -99,8 +99,12 @@ impl ScriptRun {
             PipelineStep::TerminateSession(id) => self.terminate_session(*id, events).boxed(),
             PipelineStep::CheckPython(_) => return Ok(()),
             PipelineStep::ShowHistory(relation) => {
-                return show(events, history_columns(), vec![scripts.history_row(relation).await?])
-                    .await;
+                return show(
+                    events,
+                    history_columns(),
+                    vec![scripts.relations.history_row(relation).await?],
+                )
+                .await;
             }
             PipelineStep::ShowSinks(ids) => {
                 let rows = scripts.pipelines.sink_rows(ids, &self.audience().await).boxed().await?;

@@ -69,12 +69,12 @@ impl Scripts {
             // A statement that has been refused so far commits nothing.
             if let Some(implicit) = left.take() {
                 let _turn = implicit.turn.lock().await;
-                self.commit_implicit(&implicit, &self.floors.of(request)).await?;
+                self.commit_implicit(&implicit, &self.sessions.floors.of(request)).await?;
                 if planned.uncommitted.is_some() {
                     continue;
                 }
             }
-            if let Some(wait) = self.removal_wait(request, &planned, transaction) {
+            if let Some(wait) = self.sessions.removal_wait(request, &planned, transaction) {
                 let timeout = planned.timeouts.first().copied().flatten();
                 let wait = self.statements.with_timeout(timeout, Box::pin(wait));
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
@@ -88,7 +88,7 @@ impl Scripts {
             }
             let (open, is_resumed) = (transaction.get(), resumed.is_some());
             if Box::pin(self.keep(request, &mut planned, open, is_resumed)).await? {
-                self.remember_insert(request, &planned);
+                self.writes.remember_insert(request, &planned);
                 return Ok(planned);
             }
         }
@@ -108,7 +108,7 @@ impl Scripts {
             return self.define_in(&transaction, request, planned).await;
         }
         let steps = if is_resumed { &[] } else { &planned.steps[..] };
-        let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
+        let _purging = Box::pin(self.purges.prepare(&request.session, steps)).await?;
         // The commit is never interrupted: the cached catalog must match the stored one.
         let committed = self.planner.commit(&request.session, planned, true).await;
         // The first DELETE of a table changes its definition.

@@ -20,9 +20,9 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::steps::{Purge, Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_sdfs::using_reserve;
-use tokio::sync::MutexGuard;
+use tokio::sync::{Mutex, MutexGuard};
 
-use super::Scripts;
+use super::pipelines::Pipelines;
 use crate::events::{Events, Stop, send};
 
 const MARKS: &str = "catalog/_purges";
@@ -57,10 +57,21 @@ fn directory_of(name: &str) -> Path {
     Path::from(Materialization::DIRECTORY).join(name)
 }
 
-impl Scripts {
+/// The purges of one leader.
+pub(crate) struct Purges {
+    pipelines: Arc<Pipelines>,
+    /// Held while directories are marked, or deleted.
+    turn: Mutex<()>,
+}
+
+impl Purges {
+    pub(crate) fn new(pipelines: &Arc<Pipelines>) -> Arc<Self> {
+        Arc::new(Self { pipelines: Arc::clone(pipelines), turn: Mutex::default() })
+    }
+
     /// Refuses a script if a directory that it deletes is in use, and otherwise marks those that it
     /// will certainly delete. The caller keeps the guard until it has committed the catalog.
-    pub(super) async fn prepare_purges(
+    pub(super) async fn prepare(
         &self,
         session: &str,
         steps: &[Step],
@@ -70,7 +81,7 @@ impl Scripts {
             return Ok(None);
         }
         self.check_unused(session, &purges).await?;
-        let guard = self.purging.lock().await;
+        let guard = self.turn.lock().await;
         for purge in &purged_by(certain(steps)) {
             self.mark(name_of(purge)).await?;
         }
@@ -94,7 +105,7 @@ impl Scripts {
     /// Deletes a directory without a client, unless the catalog uses it.
     pub(super) async fn discard(&self, directory: &str) {
         let name = directory.rsplit('/').next().unwrap_or(directory);
-        let _guard = self.purging.lock().await;
+        let _guard = self.turn.lock().await;
         if let Err(error) = async { self.mark(name).await.and(self.finish_purge(name).await) }.await
         {
             tracing::warn!(directory, %error, "cannot delete the directory of a table yet");
@@ -104,7 +115,7 @@ impl Scripts {
     /// Runs the step of a PURGE.
     pub(super) async fn purge(&self, purge: &Purge, events: &Events) -> Result<(), Stop> {
         let (Purge { table, directory, .. }, name) = (purge, name_of(purge));
-        let guard = self.purging.lock().await;
+        let guard = self.turn.lock().await;
         self.mark(name).await?;
         if let Some(user) = self.finish_purge(name).await? {
             let kept = format!("table '{table}' was dropped, but {directory} was not deleted");
@@ -117,7 +128,7 @@ impl Scripts {
     /// Tells the client of a failed script which directories it has not deleted.
     pub(super) async fn warn_of_unpurged(&self, purges: &[Purge], events: &Events) {
         for purge @ Purge { table, directory, .. } in purges {
-            let mut files = self.node.files.list(Some(&directory_of(name_of(purge))));
+            let mut files = self.pipelines.node.files.list(Some(&directory_of(name_of(purge))));
             if files.next().await.is_some() {
                 let text =
                     format!("table '{table}' was dropped, but its files are still in {directory}");
@@ -128,7 +139,7 @@ impl Scripts {
     }
 
     /// Finishes the purges that were interrupted, until the future is dropped.
-    pub(crate) async fn finish_purges(self: Arc<Self>) {
+    pub(crate) async fn finish_interrupted(self: Arc<Self>) {
         let mut is_failing = false;
         loop {
             let result = self.finish_marked().await;
@@ -136,12 +147,12 @@ impl Scripts {
                 tracing::warn!(%error, "cannot delete the directory of a purged table; retrying");
             }
             is_failing = result.is_err();
-            self.node.clock.sleep(INTERVAL).await;
+            self.pipelines.node.clock.sleep(INTERVAL).await;
         }
     }
 
     async fn finish_marked(&self) -> Result<()> {
-        let _guard = self.purging.lock().await;
+        let _guard = self.turn.lock().await;
         let marks = self.files_in(&Path::from(MARKS)).await?;
         // A mark that cannot be read stays, and does not hold up the others.
         let mut result = Ok(());
@@ -157,7 +168,7 @@ impl Scripts {
 
     async fn check_version(&self, mark: &Path) -> Result<()> {
         let failed = |error: object_store::Error| Error::storage(format!("read /{mark}"), error);
-        let file = self.node.files.get(mark).await.map_err(failed)?;
+        let file = self.pipelines.node.files.get(mark).await.map_err(failed)?;
         let checked = FORMAT.check_header(&file.bytes().await.map_err(failed)?);
         checked.map_err(|newer| Error::Invalid(format!("cannot read /{mark}: {newer}")))
     }
@@ -165,12 +176,13 @@ impl Scripts {
     /// Deletes a marked directory, and then its mark. If the catalog uses the directory, as it does
     /// when its change has failed, only the mark is deleted, and the user's name is returned.
     async fn finish_purge(&self, name: &str) -> Result<Option<String>> {
-        let (directory, snapshot) = (directory_of(name), self.planner.catalog.snapshot().await?);
+        let (directory, snapshot) =
+            (directory_of(name), self.pipelines.planner.catalog.snapshot().await?);
         let url = format!("sdfs:///{directory}");
         let user = snapshot.catalog.user_of(&url).map(str::to_owned);
         if user.is_none() {
             // The timeline would write the table's recent changes into the directory again.
-            Box::pin(self.runner.timeline().open().await?.remove(&url)).await?;
+            Box::pin(self.pipelines.runner.timeline().open().await?.remove(&url)).await?;
             // While the commit log exists, a running query fails instead of reading some of the files.
             let (commits, files) =
                 (directory.clone().join("_commits"), self.files_in(&directory).await?);
@@ -185,13 +197,13 @@ impl Scripts {
     /// Describes a job or another session that uses a directory. The planner has checked the catalog,
     /// and with it the jobs of views.
     async fn running_user(&self, session: &str, purge: &Purge) -> Result<Option<String>> {
-        let (jobs, directory) = (self.jobs.list(), &purge.directory);
+        let (jobs, directory) = (self.pipelines.jobs.list(), &purge.directory);
         for job in jobs.iter().filter(|job| !self.pipelines.views.has_job(&job.name)) {
-            let running = self.jobs.find(&job.id).filter(|it| !it.state().is_end());
+            let running = self.pipelines.jobs.find(&job.id).filter(|it| !it.state().is_end());
             let is_user = match running.and_then(|it| it.scalable()) {
                 Some(scalable) => uses(&scalable.graph, directory),
                 None if job.is(JobState::Suspended) => {
-                    let record = self.node.job_records().read(&job.name).await?;
+                    let record = self.pipelines.node.job_records().read(&job.name).await?;
                     record.definitions().catalog.contains(name_of(purge))
                 }
                 None => false,
@@ -200,18 +212,18 @@ impl Scripts {
                 return Ok(Some(format!("job {}", job.id)));
             }
         }
-        let user = self.planner.sessions.user_of(directory, session);
+        let user = self.pipelines.planner.sessions.user_of(directory, session);
         Ok(user.map(|name| format!("the temporary table or view '{name}' of another session")))
     }
 
     async fn mark(&self, name: &str) -> Result<()> {
         let path = Path::from(MARKS).join(name);
-        let put = using_reserve(self.node.files.put(&path, HEADER.into())).await;
+        let put = using_reserve(self.pipelines.node.files.put(&path, HEADER.into())).await;
         put.map(drop).map_err(|error| Error::storage("record a PURGE", error))
     }
 
     async fn files_in(&self, directory: &Path) -> Result<Vec<Path>> {
-        let files = self.node.files.list(Some(directory)).map_ok(|file| file.location);
+        let files = self.pipelines.node.files.list(Some(directory)).map_ok(|file| file.location);
         files
             .try_collect()
             .await
@@ -219,7 +231,7 @@ impl Scripts {
     }
 
     async fn delete(&self, files: Vec<Path>) -> Result<()> {
-        let deleted = self.node.files.delete_stream(stream::iter(files).map(Ok).boxed());
+        let deleted = self.pipelines.node.files.delete_stream(stream::iter(files).map(Ok).boxed());
         let deleted = deleted.try_collect::<Vec<_>>().await;
         deleted.map(drop).map_err(|error| Error::storage("delete the files of a table", error))
     }

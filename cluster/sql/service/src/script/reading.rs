@@ -7,13 +7,12 @@ use std::time::Duration;
 use arrow::datatypes::FieldRef;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
-use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
-use rainstorm_core::time::Instant;
+use rainstorm_core::time::{ClockRef, Instant};
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::MONITOR_INTERVAL;
 use rainstorm_planner::settings::ReadSettings;
@@ -22,12 +21,13 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, tables_of, with_small_sides_held};
 use rainstorm_timeline::{
-    Behind, Definition, Timeline, Timestamp, check_past_columns, stored_bytes,
+    Behind, Definition, Opener, Timeline, Timestamp, check_past_columns, stored_bytes,
 };
 
-use super::{ScriptRun, Scripts};
+use super::ScriptRun;
+use super::pipelines::Pipelines;
 use crate::events::{Events, Stop, send, with_state};
-use crate::planning::Planned;
+use crate::planning::{Planned, ScriptPlanner};
 use crate::quoting::Quoting;
 use crate::script::views::hand_over;
 use crate::session::floors::Floor;
@@ -63,10 +63,22 @@ pub(crate) struct Read {
     pub(crate) warning: Option<String>,
 }
 
-impl Scripts {
-    /// Returns the timeline of this leader.
-    pub(crate) async fn timeline(&self) -> Result<Arc<Timeline>> {
-        self.runner.timeline().open().await
+/// The tables and views of one leader, as its statements read them.
+pub(crate) struct Relations {
+    pub(super) clock: ClockRef,
+    pub(super) timeline: Arc<Opener>,
+    planner: Arc<ScriptPlanner>,
+    pipelines: Arc<Pipelines>,
+}
+
+impl Relations {
+    pub(crate) fn new(pipelines: &Arc<Pipelines>) -> Self {
+        Self {
+            clock: Arc::clone(&pipelines.node.clock),
+            timeline: Arc::clone(pipelines.runner.timeline()),
+            planner: Arc::clone(&pipelines.planner),
+            pipelines: Arc::clone(pipelines),
+        }
     }
 
     /// Reads relations at one timestamp. With `in_files`, their files have all the rows.
@@ -77,7 +89,7 @@ impl Scripts {
         reader: &Reader,
         in_files: bool,
     ) -> Result<Read, Stop> {
-        let (settings, clock) = (reader.settings, &self.node.clock);
+        let (settings, clock) = (reader.settings, &self.clock);
         let mut floor = reader.floor.get().max(timeline.opened()).max(settings.min_timestamp);
         if settings.is_strict {
             floor = floor.max(timeline.confirmed_now().await?);
@@ -200,10 +212,10 @@ impl Scripts {
             let behind =
                 |view: &Arc<Definition>| Behind { url: view.url().to_owned(), is_blocked: false };
             let moving: Vec<_> = moving.map(behind).collect();
-            if moving.is_empty() || self.node.clock.instant() >= deadline {
+            if moving.is_empty() || self.clock.instant() >= deadline {
                 return Ok(moving);
             }
-            self.node.clock.sleep(REBUILD_INTERVAL).await;
+            self.clock.sleep(REBUILD_INTERVAL).await;
         }
         Ok(Vec::new())
     }
@@ -211,25 +223,11 @@ impl Scripts {
     /// Writes the recent changes of the relations that these scans read by their paths.
     async fn flush_paths(&self, scans: &[SourceSpec]) -> Result<()> {
         let tables = scans.iter().map(|scan| &scan.options).collect();
-        table_paths::flush(self.runner.timeline(), tables).await
+        table_paths::flush(&self.timeline, tables).await
     }
 }
 
 impl ScriptRun {
-    /// Returns the script's session as it reads now.
-    pub(super) fn reader(&self) -> Reader {
-        lock(&self.reader).clone()
-    }
-
-    /// Makes the later reads of the session see what it has just written, and notes the timestamp for
-    /// its client.
-    pub(super) fn note_write(&self) {
-        if let Some(timeline) = self.scripts.runner.timeline().if_open() {
-            self.written.raise(timeline.now());
-            self.reader().floor.raise(self.written.get());
-        }
-    }
-
     /// Reads the managed relations of some scans, and warns if they may disagree. Returns `None` if
     /// there are none.
     async fn read_scans(
@@ -251,17 +249,21 @@ impl ScriptRun {
                 None => by_path.push(scan),
             }
         }
-        self.scripts.flush_paths(&by_path).await?;
+        self.scripts.relations.flush_paths(&by_path).await?;
         if relations.is_empty() {
             return Ok(None);
         }
         let timeline = self.scripts.timeline().await?;
-        let reader = self.reader();
-        self.scripts.warn_of_lead(&timeline, reader.settings.as_of, events).await?;
-        let (mut read, warnings) = match self.transaction() {
+        let reader = self.session.reader();
+        self.scripts.relations.warn_of_lead(&timeline, reader.settings.as_of, events).await?;
+        let (mut read, warnings) = match self.session.transaction() {
             _ if let Some(at) = reader.settings.as_of => {
-                let read =
-                    self.scripts.read_as_of(&timeline, &relations, reader, at).boxed().await?;
+                let read = self
+                    .scripts
+                    .relations
+                    .read_as_of(&timeline, &relations, reader, at)
+                    .boxed()
+                    .await?;
                 // Any other scan is checked by its source, which knows the columns that it reads.
                 for scan in managed.iter().filter(|_| in_files) {
                     let rows = scan.options.get("path").and_then(|url| read.snapshots.get(url));
@@ -270,9 +272,10 @@ impl ScriptRun {
                 (read, Vec::new())
             }
             Some(transaction) => self.read_in(&transaction, &relations, in_files).boxed().await?,
-            None => {
-                (self.scripts.read(&timeline, &relations, &reader, in_files).await?, Vec::new())
-            }
+            None => (
+                self.scripts.relations.read(&timeline, &relations, &reader, in_files).await?,
+                Vec::new(),
+            ),
         };
         for warning in warnings.into_iter().chain(read.warning.take()) {
             send(events, Event::Warning(warning)).await?;
@@ -335,7 +338,7 @@ impl ScriptRun {
             followed.filter_map(directory_of).map(|url| timeline.follow_files(url)).collect();
         if is_restored {
             // Its checkpoint names its files.
-            self.scripts.flush_paths(&scans).await?;
+            self.scripts.relations.flush_paths(&scans).await?;
             return Ok(tokens);
         }
         let Some((_, mut read)) = self.read_scans(scans, true, events).await? else {
@@ -358,7 +361,7 @@ impl ScriptRun {
 
     /// Runs FLUSH.
     pub(super) async fn flush(&self, events: &Events) -> Result<(), Stop> {
-        let (scripts, mut reader) = (&self.scripts, self.reader());
+        let (scripts, mut reader) = (&self.scripts, self.session.reader());
         let timeline = scripts.timeline().await?;
         reader.floor.raise(timeline.confirmed_now().await?);
         let fails_if_behind = std::mem::replace(&mut reader.settings.fails_if_behind, false);
@@ -370,7 +373,8 @@ impl ScriptRun {
                 && !view.notifies()
         });
         let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
-        let waits = names.iter().map(|name| scripts.await_view(&timeline, name, floor, &reader));
+        let waits =
+            names.iter().map(|name| scripts.relations.await_view(&timeline, name, floor, &reader));
         for warning in try_join_all(waits).await?.into_iter().flatten() {
             if fails_if_behind {
                 return Err(view_behind(&warning));
@@ -381,7 +385,7 @@ impl ScriptRun {
     }
 }
 
-impl Scripts {
+impl Relations {
     /// Waits until a view has reached a timestamp. Returns a warning if it cannot.
     async fn await_view(
         &self,

@@ -42,7 +42,7 @@ impl ScriptRun {
         } else {
             return Err(Error::Invalid(format!("there is no job {name}")).into());
         };
-        tracing::info!(user = logged_name(self.user.as_ref()), change, "DDL");
+        tracing::info!(user = logged_name(self.session.user.as_ref()), change, "DDL");
         send(events, Event::Message(change)).await
     }
 
@@ -57,7 +57,7 @@ impl ScriptRun {
         // No script can start under the name between the check of its owner and the removal.
         let claim = scripts.jobs.claim(name, &[], scripts.node.clock.sleep(CLAIM_TIMEOUT)).await;
         let jobs = scripts.listed_as(name);
-        scripts.check_owns(self.user.as_ref(), name, &jobs).await?;
+        scripts.check_owns(self.session.user.as_ref(), name, &jobs).await?;
         if claim.is_err() || jobs.iter().any(|job| job.state().is_some_and(|it| !it.is_end())) {
             return Err(running());
         }

@@ -9,6 +9,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::storage::{SystemRows, SystemScan, SystemTables};
+use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::passwords::Passwords;
 use rainstorm_planner::users::{User, name_of};
@@ -17,10 +18,12 @@ use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use tokio::sync::mpsc;
 use tonic::Status;
 
+use super::transaction::Transactions;
 use super::transaction::locks::LockWait;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
-use crate::session::clients::{ATTACH_VARIABLE, Activity, Client, Protocol, terminated};
+use crate::session::clients::{ATTACH_VARIABLE, Activity, Client, Clients, Protocol, terminated};
+use crate::session::floors::Floors;
 use crate::sql_state;
 use crate::users::{denied, logged_name};
 
@@ -31,13 +34,74 @@ const IDLE_MS_MAX: i64 = 60 * 60 * 1000;
 
 type Reply = Result<ExecuteEvent, Status>;
 
+/// The sessions that are connected to one leader.
+pub(crate) struct Sessions {
+    pub(super) clock: ClockRef,
+    pub(crate) clients: Clients,
+    pub(crate) floors: Floors,
+    pub(crate) transactions: Transactions,
+}
+
+impl Sessions {
+    pub(crate) fn new(clock: &ClockRef) -> Arc<Self> {
+        Arc::new(Self {
+            clock: Arc::clone(clock),
+            clients: Clients::new(clock),
+            floors: Floors::default(),
+            transactions: Transactions::default(),
+        })
+    }
+
+    /// Returns the sessions that a user may see.
+    fn list(&self, user: Option<&User>) -> Vec<ListedSession> {
+        let clients = self.clients.list().into_iter().map(|client| {
+            let activity = lock(&client.activity).clone();
+            (client, activity)
+        });
+        let (clients, mut session_of) = (clients.collect::<Vec<_>>(), HashMap::new());
+        for (client, activity) in &clients {
+            session_of.extend(activity.lock_owners.iter().map(|owner| (*owner, client.id)));
+        }
+        let (mut waits, transactions) =
+            (self.transactions.lock_waits(), self.transactions.open_owners());
+        let visible = clients.into_iter().filter(|(client, _)| client.is_managed_by(user));
+        let listed = visible.map(|(client, activity)| {
+            let owners = &activity.lock_owners;
+            let wait = owners.iter().find_map(|owner| waits.remove(owner));
+            let mut holders = wait.iter().flat_map(|wait| &wait.holders);
+            let blocked_by = holders.find_map(|holder| session_of.get(holder)).copied();
+            let is_in_transaction = owners.iter().any(|owner| transactions.contains(owner));
+            ListedSession { client, activity, is_in_transaction, wait, blocked_by }
+        });
+        let now_ms = self.clock.now_ms();
+        listed.filter(|session| !session.has_ended(now_ms)).collect()
+    }
+
+    /// Ends a session for a user, and rolls its transactions back.
+    async fn terminate(&self, id: i64, user: Option<&User>) -> Result<(), Stop> {
+        let mut clients = self.clients.list();
+        clients.retain(|client| i64::from(client.id) == id && !client.terminated.is_cancelled());
+        if clients.is_empty() {
+            let message = format!("there is no session {id}; rainstorm.sessions lists them");
+            return Err(with_state(sql_state::UNDEFINED_OBJECT, message));
+        }
+        let client = clients.iter().find(|client| client.is_managed_by(user));
+        let client =
+            client.ok_or_else(|| denied("only admins can terminate another user's session"))?;
+        tracing::info!(user = logged_name(user), session = id, "a session is terminated");
+        client.terminated.cancel();
+        self.transactions.roll_back_all(client).await;
+        Ok(())
+    }
+}
+
 impl Scripts {
     /// Starts a client's request, and returns its events. Dropping them cancels it.
     pub(crate) fn start_request(
         self: Arc<Self>,
         mut request: ExecuteRequest,
     ) -> BoxStream<'static, Reply> {
-        let client = self.clients.sender_of(&mut request);
+        let client = self.sessions.clients.sender_of(&mut request);
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
         let receiver = Arc::new(Mutex::new(receiver));
         // It is taken once the request has reported its outcome.
@@ -85,33 +149,8 @@ impl Scripts {
             }
             script.await;
             // The script may have begun a transaction meanwhile.
-            self.transactions.roll_back_all(&client).await;
+            self.sessions.transactions.roll_back_all(&client).await;
         }
-    }
-
-    /// Returns the sessions that a user may see.
-    fn sessions_of(&self, user: Option<&User>) -> Vec<ListedSession> {
-        let clients = self.clients.list().into_iter().map(|client| {
-            let activity = lock(&client.activity).clone();
-            (client, activity)
-        });
-        let (clients, mut session_of) = (clients.collect::<Vec<_>>(), HashMap::new());
-        for (client, activity) in &clients {
-            session_of.extend(activity.lock_owners.iter().map(|owner| (*owner, client.id)));
-        }
-        let (mut waits, transactions) =
-            (self.transactions.lock_waits(), self.transactions.open_owners());
-        let visible = clients.into_iter().filter(|(client, _)| client.is_managed_by(user));
-        let listed = visible.map(|(client, activity)| {
-            let owners = &activity.lock_owners;
-            let wait = owners.iter().find_map(|owner| waits.remove(owner));
-            let mut holders = wait.iter().flat_map(|wait| &wait.holders);
-            let blocked_by = holders.find_map(|holder| session_of.get(holder)).copied();
-            let is_in_transaction = owners.iter().any(|owner| transactions.contains(owner));
-            ListedSession { client, activity, is_in_transaction, wait, blocked_by }
-        });
-        let now_ms = self.node.clock.now_ms();
-        listed.filter(|session| !session.has_ended(now_ms)).collect()
     }
 }
 
@@ -122,18 +161,7 @@ impl ScriptRun {
             let message = "a submitted script cannot terminate a session; use `rainstorm sql`";
             return Err(Error::Invalid(message.to_owned()).into());
         }
-        let (user, mut clients) = (self.user.as_ref(), self.scripts.clients.list());
-        clients.retain(|client| i64::from(client.id) == id && !client.terminated.is_cancelled());
-        if clients.is_empty() {
-            let message = format!("there is no session {id}; rainstorm.sessions lists them");
-            return Err(with_state(sql_state::UNDEFINED_OBJECT, message));
-        }
-        let client = clients.iter().find(|client| client.is_managed_by(user));
-        let client =
-            client.ok_or_else(|| denied("only admins can terminate another user's session"))?;
-        tracing::info!(user = logged_name(user), session = id, "a session is terminated");
-        client.terminated.cancel();
-        self.scripts.transactions.roll_back_all(client).await;
+        self.scripts.sessions.terminate(id, self.session.user.as_ref()).await?;
         send(events, Event::Message(format!("session {id} terminated"))).await
     }
 
@@ -143,7 +171,7 @@ impl ScriptRun {
         let mut context = self.scripts.node.connectors.clone();
         // A resumed script has no user.
         if !self.detached && scans.iter().any(|scan| scan.table == "rainstorm.sessions") {
-            let rows = session_rows(&self.scripts.sessions_of(self.user.as_ref()))?;
+            let rows = session_rows(&self.scripts.sessions.list(self.session.user.as_ref()))?;
             let others = Arc::clone(context.storage.system()?);
             context.storage = context.storage.with_system(Arc::new(WithSessions { rows, others }));
         }

@@ -88,7 +88,7 @@ impl ScriptRun {
                 self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
                 send(events, Event::Message(created.message)).await
             }
-            Step::Purge(purge) => self.scripts.purge(&purge, events).boxed().await,
+            Step::Purge(purge) => self.scripts.purges.purge(&purge, events).boxed().await,
             Step::View(step) if step.is_implied => {
                 self.waiting(timeout, events, self.await_rebuild(&step, events).boxed()).await
             }
@@ -120,7 +120,7 @@ impl ScriptRun {
                     .await
             }
             Step::Reading(settings) => {
-                lock(&self.reader).settings = settings;
+                lock(&self.session.reader).settings = settings;
                 Ok(())
             }
             Step::Flush => self.waiting(timeout, events, self.flush(events).boxed()).await,
@@ -152,7 +152,7 @@ impl ScriptRun {
 
     async fn user_step(&self, command: UserCommand, events: &Events) -> Result<(), Stop> {
         let users = &self.scripts.planner.users;
-        users.execute(command, self.user.as_ref(), &self.accounts, events).await?;
+        users.execute(command, self.session.user.as_ref(), &self.session.accounts, events).await?;
         self.scripts.pipelines.await_forbidden_sinks().boxed().await;
         Ok(())
     }
@@ -183,7 +183,7 @@ impl ScriptRun {
                 .await?
         };
         let name = self.named.then_some(self.name.as_str());
-        let (query, user, connectors) = (&*query, self.user.as_ref(), &connectors);
+        let (query, user, connectors) = (&*query, self.session.user.as_ref(), &connectors);
         let step = BatchStep {
             query,
             connectors,
@@ -193,7 +193,7 @@ impl ScriptRun {
             name,
             user,
             zone,
-            quoting: self.quoting,
+            quoting: self.session.quoting,
         };
         self.scripts.batch.run(step, events).await
     }
@@ -214,6 +214,6 @@ impl ScriptRun {
     fn admit_query(&self, plan: &JobPlan) -> Result<Permit<'_>, Error> {
         let statements = &self.scripts.statements;
         let limit = if plan.bounded { &statements.queries } else { &statements.subscriptions };
-        limit.admit(self.user.as_ref())
+        limit.admit(self.session.user.as_ref())
     }
 }

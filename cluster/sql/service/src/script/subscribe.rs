@@ -27,12 +27,12 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let statements = &self.scripts.statements;
-        let _permit = statements.subscriptions.admit(self.user.as_ref())?;
+        let _permit = statements.subscriptions.admit(self.session.user.as_ref())?;
         let relation = subscription.view.managed();
         let relation = relation.ok_or_else(|| Error::Internal("a view has no rows".to_owned()))?;
         let context = self.scripts.node.connectors.clone();
         let subscriber = Subscriber::new(subscription, relation, zone, context, events.clone());
-        let (scripts, reader) = (Arc::clone(&self.scripts), self.reader());
+        let (scripts, reader) = (Arc::clone(&self.scripts), self.session.reader());
         let work =
             on_new_thread(async move { Ok(Box::pin(scripts.serve(subscriber, &reader)).await) });
         let work = statements.with_timeout(timeout, Box::pin(async { work.await? }));
@@ -52,14 +52,14 @@ impl Scripts {
         if !subscriber.subscription.view.is_materialized_view() {
             timeline.record(&subscriber.relation).await?;
         }
-        self.warn_of_lead(&timeline, wanted, &subscriber.events).await?;
+        self.relations.warn_of_lead(&timeline, wanted, &subscriber.events).await?;
         let as_of = match wanted {
-            Some(at) => Some(self.reached(&timeline, at).await?),
+            Some(at) => Some(self.relations.reached(&timeline, at).await?),
             None => None,
         };
         reader.settings.min_timestamp =
             reader.settings.min_timestamp.max(as_of.unwrap_or_default());
-        let mut read = self.read(&timeline, &relations, &reader, false).await?;
+        let mut read = self.relations.read(&timeline, &relations, &reader, false).await?;
         if let Some(warning) = read.warning.take() {
             send(&subscriber.events, Event::Warning(warning)).await?;
         }

@@ -79,7 +79,7 @@ impl ScriptRun {
             return send(events, not_repeated(&statement)).await;
         }
         let statements = &self.scripts.statements;
-        let _permit = statements.queries.admit(self.user.as_ref())?;
+        let _permit = statements.queries.admit(self.session.user.as_ref())?;
         let frees_space =
             matches!(operation, Maintenance::Truncate | Maintenance::DropPartitions { .. });
         let emptied = Vec::from_iter(frees_space.then_some(table));
@@ -98,7 +98,7 @@ impl ScriptRun {
         let listing = self.listing(&rows_out);
         let work = statements.with_timeout(timeout, work);
         let outcome = statements.supervise(listing, events, work).await?;
-        self.note_write();
+        self.session.note_write();
         match outcome {
             Outcome::Done(message) => send(events, report(message)).await,
             Outcome::Partitions(names) => {
@@ -113,7 +113,7 @@ impl ScriptRun {
     /// Returns `result`. If that is an error, it first removes the tables whose CREATE TABLE AS has
     /// not succeeded from the session and the catalog.
     pub(super) async fn undoing_on_error(&self, result: Result<(), Stop>) -> Result<(), Stop> {
-        if result.is_ok() || self.session.is_empty() {
+        if result.is_ok() || self.session.name.is_empty() {
             return result;
         }
         for created in self.created[self.confirmed_tables.load(Ordering::Relaxed)..].iter().rev() {
@@ -128,10 +128,10 @@ impl ScriptRun {
     pub(super) async fn undo(&self, created: &CreatedTable) -> Result<(), Error> {
         let planner = &self.scripts.planner;
         if created.table.temporary {
-            if let Some(state) = planner.sessions.get(&self.session) {
+            if let Some(state) = planner.sessions.get(&self.session.name) {
                 let mut state = Arc::unwrap_or_clone(state);
                 created.undo(&mut state.temporary);
-                planner.sessions.put(&self.session, state);
+                planner.sessions.put(&self.session.name, state);
             }
             return Ok(());
         }

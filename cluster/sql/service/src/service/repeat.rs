@@ -49,12 +49,13 @@ impl Session {
         let insert = is_short.then(|| ValuesInsert::of(statement, values))??;
         let scripts = self.local_leader().and(self.leaders.local())?;
         let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
-        let floor = scripts.floors.named(&self.client);
+        let floor = scripts.sessions.floors.named(&self.client);
         // It may wait for a lock, so it is listed and can be terminated.
-        let client = scripts.clients.named(&self.client, user, self.protocol);
+        let client = scripts.sessions.clients.named(&self.client, user, self.protocol);
         let _running = client.begin_statement(statement.text());
         let (own, implicit) = (Some(Arc::clone(&client)), self.implicit_id());
-        let inserting = scripts.repeat_insert(&self.name, own, user, implicit, &floor, &insert);
+        let inserting =
+            scripts.writes.repeat_insert(&self.name, own, user, implicit, &floor, &insert);
         let inserted = client.terminated.run_until_cancelled(inserting).await;
         match inserted.unwrap_or_else(|| Err(Stop::Failed(terminated()))) {
             Ok(inserted) => inserted.map(Execution::of_insert).map(Ok),

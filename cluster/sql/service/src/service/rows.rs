@@ -21,7 +21,7 @@ use super::leader::Leader;
 pub(super) use crate::answer::schema_of;
 use crate::answer::{FinalRows, PendingRows, split_weights};
 use crate::answer::{ORIGIN, position_text};
-use crate::script::write::values::Inserted;
+use crate::script::write::Inserted;
 
 /// The columns of a result.
 #[derive(Debug, Clone)]

@@ -47,7 +47,7 @@ impl ScriptRun {
             let status = reports.borrow_and_update().clone();
             let reason = match pending(catalog, id, awaited, &status) {
                 Ok(Pending::Nothing) => {
-                    self.note_write();
+                    self.session.note_write();
                     return Ok(());
                 }
                 Ok(Pending::Something(reason)) => reason,

@@ -1,13 +1,12 @@
 //! Keeps a write away from a table that a transaction has altered or dropped while the write waited for it.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_timeline::Definition;
 
 use crate::events::{Stop, with_state};
-use crate::script::ScriptRun;
 use crate::sql_state;
 
 /// The commits that have altered, renamed or dropped tables under this leader.
@@ -23,7 +22,7 @@ struct Numbered {
 
 /// What the writes of a script have found after locking their tables.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::script) enum Checked {
+enum Checked {
     #[default]
     Nothing,
     /// A write has begun, so the script cannot start again.
@@ -50,11 +49,28 @@ impl Alterations {
     }
 }
 
-impl ScriptRun {
+/// Compares the plans of a script's writes with the alterations since.
+#[derive(Debug)]
+pub(in crate::script) struct PlannedWrites {
+    alterations: Arc<Alterations>,
+    /// Their number before the script was planned.
+    count: u64,
+    /// Whether the script begins with a write, and so can start again if that finds its table altered.
+    pub(in crate::script) may_replan: bool,
+    checked: Mutex<Checked>,
+}
+
+impl PlannedWrites {
+    /// Must be called before the script is planned.
+    pub(in crate::script) fn new(alterations: &Arc<Alterations>) -> Self {
+        let (alterations, count) = (Arc::clone(alterations), alterations.count());
+        Self { alterations, count, may_replan: false, checked: Mutex::default() }
+    }
+
     /// Fails if a table has been altered since the script was planned. The caller has locked it.
     pub(in crate::script) fn check_not_altered(&self, table: &Definition) -> Result<(), Stop> {
-        let is_altered = self.scripts.transactions.alterations.affect(table, self.alterations);
-        let mut checked = lock(&self.writes);
+        let is_altered = self.alterations.affect(table, self.count);
+        let mut checked = lock(&self.checked);
         let is_first = self.may_replan && *checked == Checked::Nothing;
         *checked = if is_altered && is_first { Checked::Outdated } else { Checked::Begun };
         if !is_altered {
@@ -65,8 +81,8 @@ impl ScriptRun {
         Err(with_state(sql_state::SERIALIZATION_FAILURE, message))
     }
 
-    /// Returns whether it has stopped before any effect, and must be planned again.
+    /// Returns whether the script has stopped before any effect, and must be planned again.
     pub(in crate::script) fn is_replanned(&self) -> bool {
-        *lock(&self.writes) == Checked::Outdated
+        *lock(&self.checked) == Checked::Outdated
     }
 }

@@ -175,7 +175,7 @@ async fn commit_definitions(
         lock(&transaction.definitions).iter_mut().for_each(|own| own.created.clear());
         let (planner, alterations, base) = (
             Arc::clone(&scripts.planner),
-            Arc::clone(&scripts.transactions.alterations),
+            Arc::clone(&scripts.sessions.transactions.alterations),
             Arc::clone(&own.base),
         );
         // The commit is never interrupted: the cached catalog must match the stored one.
@@ -226,7 +226,7 @@ impl ScriptRun {
         let Committed { has_changes, deferred } =
             commit(&self.scripts, ending, &audience).boxed().await?;
         if has_changes {
-            self.note_write();
+            self.session.note_write();
         }
         if has_definitions {
             self.scripts.pipelines.await_forbidden_sinks().boxed().await;

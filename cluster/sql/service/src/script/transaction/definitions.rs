@@ -62,7 +62,7 @@ impl Scripts {
         planned: &mut Planned,
     ) -> Result<bool, Stop> {
         let session = &request.session;
-        self.check_unused(session, &purge::purged_by(&planned.steps)).await?;
+        self.purges.check_unused(session, &purge::purged_by(&planned.steps)).await?;
         if !self.planner.commit(session, planned, false).await? {
             return Ok(false);
         }
@@ -109,7 +109,7 @@ impl Scripts {
                 .put(session, SessionState { temporary, settings: state.settings.clone() });
         }
         for directory in undone.directories {
-            Box::pin(self.discard(&directory)).await;
+            Box::pin(self.purges.discard(&directory)).await;
         }
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use rainstorm_base::sync::lock;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_filesystem::overlap;
@@ -75,35 +74,31 @@ impl Scripts {
         let outcome = match control {
             ImplicitControl::Begin => {
                 let timeline = self.timeline().await?;
-                self.transactions.begin_implicit(id.clone(), timeline, self.clients.of(request));
+                self.sessions.transactions.begin_implicit(
+                    id.clone(),
+                    timeline,
+                    self.sessions.clients.of(request),
+                );
                 if send(events, Event::Message("BEGIN".to_owned())).await.is_ok() {
                     events.closed().await;
                 }
                 Err(Stop::Disconnected)
             }
             ImplicitControl::Commit => {
-                let transaction = self.implicit_transaction(id)?;
+                let transaction = self.sessions.transactions.implicit(id)?;
                 let _turn = transaction.turn.lock().await;
-                self.commit_implicit(&transaction, &self.floors.of(request)).await
+                self.commit_implicit(&transaction, &self.sessions.floors.of(request)).await
             }
             ImplicitControl::Rollback => Ok(()),
         };
-        if let Ok(transaction) = self.implicit_transaction(id) {
-            self.transactions.close(id);
+        if let Ok(transaction) = self.sessions.transactions.implicit(id) {
+            self.sessions.transactions.close(id);
             // An open cursor may keep it in memory, but must not keep its locks.
             let _turn = transaction.turn.lock().await;
             transaction.end();
             self.undo_definitions(&transaction, &request.session).await;
         }
         outcome.map(|()| Timestamp::default())
-    }
-
-    pub(in crate::script) fn implicit_transaction(
-        &self,
-        id: &str,
-    ) -> Result<Arc<Transaction>, Stop> {
-        let open = lock(&self.transactions.open).get(id).cloned();
-        open.filter(|transaction| transaction.is_implicit).ok_or_else(lost)
     }
 
     /// Commits the changes of an implicit transaction and releases its locks, but leaves it open. The
@@ -121,7 +116,7 @@ impl Scripts {
         // It has no other deferred steps than these and waits, which it skips.
         for step in committed.deferred {
             if let Deferred::Purge(purge) = step {
-                self.discard(&purge.directory).boxed().await;
+                self.purges.discard(&purge.directory).boxed().await;
             }
         }
         transaction.rewind(false);

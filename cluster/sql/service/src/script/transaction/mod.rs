@@ -24,17 +24,16 @@ mod table_locks;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::TransactionStep;
-use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
 use self::locks::{LockWait, Locks, Owner, OwnerId};
 use self::state::Transaction;
-use super::{ScriptRun, Scripts};
 use crate::events::{Stop, with_state};
 use crate::planning::Planned;
 use crate::session::clients::Client;
@@ -100,6 +99,13 @@ impl Current {
         }
     }
 
+    /// Sets how long the transaction may be idle after the script.
+    pub(in crate::script) fn set_idle_timeout(&self, timeout: Option<Duration>) {
+        if let Self::Open(running) = self {
+            running.0.activity.send_modify(|activity| activity.idle_timeout = timeout);
+        }
+    }
+
     /// Aborts the transaction after an error. The client of an implicit one decides that itself, because
     /// it does not get the error of a query whose rows it leaves unread.
     pub(in crate::script) fn fail(&self) {
@@ -132,6 +138,17 @@ impl Transactions {
             lock(&*open.upgrade()?).remove(&id).map(drop)
         });
         current
+    }
+
+    /// Returns the transaction with the id that a session has, if it has one.
+    pub(in crate::script) fn enter(&self, id: Option<String>) -> Current {
+        let Some(id) = id else { return Current::None };
+        lock(&self.open).get(&id).map_or(Current::Lost, Current::enter)
+    }
+
+    pub(in crate::script) fn implicit(&self, id: &str) -> Result<Arc<Transaction>, Stop> {
+        let open = lock(&self.open).get(id).cloned();
+        open.filter(|transaction| transaction.is_implicit).ok_or_else(lost)
     }
 
     fn begin_implicit(&self, id: String, timeline: Arc<Timeline>, client: Option<Arc<Client>>) {
@@ -174,42 +191,6 @@ impl Transactions {
 
     pub(in crate::script) fn lock_waits(&self) -> HashMap<OwnerId, LockWait> {
         self.locks.waits()
-    }
-}
-
-impl Scripts {
-    pub(in crate::script) fn enter_transaction(&self, request: &ExecuteRequest) -> Current {
-        let Some(id) = self.planner.transaction_of(request) else { return Current::None };
-        lock(&self.transactions.open).get(&id).map_or(Current::Lost, Current::enter)
-    }
-}
-
-impl ScriptRun {
-    pub(super) fn transaction(&self) -> Option<Arc<Transaction>> {
-        lock(&self.transaction).get()
-    }
-
-    /// Leaves the transaction in which the script has stopped. `planned_end` says whether one of its
-    /// steps was to end a transaction.
-    pub(super) fn leave_transaction<T>(
-        &self,
-        request: &ExecuteRequest,
-        planned_end: bool,
-        ended: &Result<T, Stop>,
-    ) {
-        let current = std::mem::take(&mut *lock(&self.transaction));
-        let Some(transaction) = current.get() else { return };
-        transaction.activity.send_modify(|it| it.idle_timeout = self.limits.idle_timeout);
-        // A client also disconnects from a query by closing its cursor.
-        if matches!(ended, Err(Stop::Failed(_) | Stop::Cancelled(_))) {
-            current.fail();
-        }
-        if planned_end
-            && self.scripts.planner.explicit_transaction_of(request).as_ref()
-                != Some(&transaction.id)
-        {
-            self.scripts.transactions.close(&transaction.id);
-        }
     }
 }
 

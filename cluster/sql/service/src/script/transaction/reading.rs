@@ -23,14 +23,17 @@ impl ScriptRun {
     pub(in crate::script) async fn pin_transaction(&self) -> Result<(), Stop> {
         let needs_pins =
             |it: &Arc<Transaction>| it.is_repeatable() && lock(&it.state).pinned.is_none();
-        let Some(transaction) = self.transaction().filter(needs_pins) else { return Ok(()) };
-        let (scripts, timeline, mut reader) = (&self.scripts, &transaction.timeline, self.reader());
+        let Some(transaction) = self.session.transaction().filter(needs_pins) else {
+            return Ok(());
+        };
+        let (scripts, timeline, mut reader) =
+            (&self.scripts, &transaction.timeline, self.session.reader());
         let mark = transaction.watch.mark();
         reader.floor.raise(timeline.now());
         reader.settings.timeout = reader.settings.timeout.min(VIEWS_TIMEOUT);
         reader.settings.fails_if_behind = false;
         let shared = scripts.planner.catalog.snapshot().await?;
-        let own = scripts.planner.sessions.get(&self.session).unwrap_or_default();
+        let own = scripts.planner.sessions.get(&self.session.name).unwrap_or_default();
         let (mut tables, mut views) = (Vec::new(), Vec::new());
         for relation in shared.catalog.relations().chain(own.temporary.relations()) {
             let Relation::Table(table) = relation else { continue };
@@ -45,10 +48,12 @@ impl ScriptRun {
                 Some(_) => {}
             }
         }
-        let mut read =
-            scripts.read(timeline, &[&tables[..], &views[..]].concat(), &reader, false).await?;
+        let mut read = scripts
+            .relations
+            .read(timeline, &[&tables[..], &views[..]].concat(), &reader, false)
+            .await?;
         if read.warning.is_some() {
-            read = scripts.read(timeline, &tables, &reader, false).await?;
+            read = scripts.relations.read(timeline, &tables, &reader, false).await?;
         }
         let pins = read.snapshots.into_iter().map(|(url, rows)| (url, Pinned { rows, mark }));
         lock(&transaction.state).pinned = Some(pins.collect());
@@ -80,7 +85,8 @@ impl ScriptRun {
         if !unpinned.is_empty() {
             read = self
                 .scripts
-                .read(&transaction.timeline, &unpinned, &self.reader(), in_files)
+                .relations
+                .read(&transaction.timeline, &unpinned, &self.session.reader(), in_files)
                 .await?;
         }
         let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;

@@ -51,14 +51,14 @@ impl Drop for Attempt<'_> {
 impl ScriptRun {
     /// Returns a transaction that only one statement knows. Dropping it rolls it back.
     pub(in crate::script) fn begin_own(&self, timeline: Arc<Timeline>) -> Arc<Transaction> {
-        let locks = self.scripts.transactions.owner(None, self.client.clone());
+        let locks = self.scripts.sessions.transactions.owner(None, self.session.client.clone());
         Arc::new(Transaction::new(String::new(), timeline, locks))
     }
 
     /// Commits a transaction from [`begin_own`](Self::begin_own).
     pub(in crate::script) async fn commit_own(&self, own: Arc<Transaction>) -> Result<(), Stop> {
         if commit(&self.scripts, Ending(own), &Audience::default()).boxed().await?.has_changes {
-            self.note_write();
+            self.session.note_write();
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ impl ScriptRun {
         timeout: Option<Duration>,
         events: &Events,
     ) -> Result<(), Stop> {
-        let message = match (step, self.transaction()) {
+        let message = match (step, self.session.transaction()) {
             (TransactionStep::Begin(open), _) => {
                 self.begin_transaction(open).boxed().await.map(|()| "BEGIN")?
             }
@@ -48,7 +48,7 @@ impl ScriptRun {
             (step, Some(transaction)) => {
                 let _turn = transaction.turn.lock().await;
                 let changed = self.change(&transaction, step, timeout, events).boxed().await;
-                self.scripts.undo_definitions(&transaction, &self.session).boxed().await;
+                self.scripts.undo_definitions(&transaction, &self.session.name).boxed().await;
                 let (message, keeps_effects) = changed?;
                 if keeps_effects {
                     send(events, Event::Warning(NOT_UNDONE.to_owned())).await?;
@@ -61,22 +61,23 @@ impl ScriptRun {
 
     /// Runs BEGIN. The new transaction takes over an implicit one, unless it needs a snapshot.
     async fn begin_transaction(&self, open: transaction::Transaction) -> Result<(), Stop> {
-        let (scripts, transactions) = (&self.scripts, &self.scripts.transactions);
-        let transaction = if let Some(implicit) = self.transaction() {
+        let (scripts, transactions) = (&self.scripts, &self.scripts.sessions.transactions);
+        let transaction = if let Some(implicit) = self.session.transaction() {
             let _turn = implicit.turn.lock().await;
             if open.isolation == Isolation::RepeatableRead {
-                scripts.commit_implicit(&implicit, &self.reader().floor).await?;
+                scripts.commit_implicit(&implicit, &self.session.reader().floor).await?;
             }
             transactions.close(&implicit.id);
             let explicit = implicit.made_explicit(open.id);
             scripts.planner.uncommitted.register(&explicit.id, &explicit.definitions);
             explicit
         } else {
-            let locks = transactions.owner(None, self.client.clone());
+            let locks = transactions.owner(None, self.session.client.clone());
             Transaction::new(open.id, scripts.timeline().await?, locks)
         };
         transaction.set_isolation(open.isolation);
-        *lock(&self.transaction) = transactions.begin(transaction, Arc::clone(&scripts.node.clock));
+        *lock(&self.session.transaction) =
+            transactions.begin(transaction, Arc::clone(&scripts.node.clock));
         Ok(())
     }
 
@@ -89,8 +90,8 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(&'static str, bool), Stop> {
         let close = || {
-            *lock(&self.transaction) = Current::None;
-            self.scripts.transactions.close(&transaction.id)
+            *lock(&self.session.transaction) = Current::None;
+            self.scripts.sessions.transactions.close(&transaction.id)
         };
         Ok(match step {
             TransactionStep::Begin(_)

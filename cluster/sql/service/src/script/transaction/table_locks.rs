@@ -15,7 +15,8 @@ use super::locks::{Lock, Owner, TableId};
 use super::state::Transaction;
 use crate::events::Stop;
 use crate::planning::Planned;
-use crate::script::{ScriptRun, Scripts};
+use crate::script::ScriptRun;
+use crate::script::sessions::Sessions;
 
 impl ScriptRun {
     /// Runs LOCK TABLE.
@@ -24,7 +25,7 @@ impl ScriptRun {
         transaction: &Transaction,
         lock: &LockTables<Arc<Definition>>,
     ) -> Result<(), Stop> {
-        let (clock, timeout) = (&self.scripts.node.clock, self.limits.lock_timeout);
+        let (clock, timeout) = (&self.scripts.node.clock, self.session.limits.lock_timeout);
         for table in &lock.tables {
             let wanted = Lock::Table(TableId::of(table.url()), lock.mode);
             if lock.waits {
@@ -34,7 +35,7 @@ impl ScriptRun {
             }
         }
         // Views too must now show what the earlier holders have committed.
-        self.reader().floor.raise(transaction.timeline.now());
+        self.session.reader().floor.raise(transaction.timeline.now());
         Ok(())
     }
 
@@ -50,7 +51,11 @@ impl ScriptRun {
         if transaction.is_repeatable() {
             self.pin_transaction().boxed().await?;
             let (timeline, mark) = (&transaction.timeline, transaction.watch.mark());
-            let read = self.scripts.read(timeline, &lock.tables, &self.reader(), false).await?;
+            let read = self
+                .scripts
+                .relations
+                .read(timeline, &lock.tables, &self.session.reader(), false)
+                .await?;
             transaction.replace_pins(read.snapshots, mark);
         }
         Ok(())
@@ -63,9 +68,8 @@ impl ScriptRun {
         sinks: Vec<&SinkSpec>,
         mode: LockMode,
     ) -> Result<Arc<Owner>, Stop> {
-        let owner =
-            self.scripts.transactions.owner(self.transaction().as_ref(), self.client.clone());
-        let (clock, timeout) = (&self.scripts.node.clock, self.limits.lock_timeout);
+        let owner = self.session.lock_owner();
+        let (clock, timeout) = (&self.scripts.node.clock, self.session.limits.lock_timeout);
         for table in sinks.into_iter().filter_map(Definition::of_sink) {
             let wanted = Lock::Table(TableId::of(table.url()), mode);
             owner.acquire(wanted, &table.name, clock, timeout).await?;
@@ -74,7 +78,7 @@ impl ScriptRun {
     }
 }
 
-impl Scripts {
+impl Sessions {
     /// Returns the wait for a transaction that has locked a table which a script drops, or one of its rows.
     /// In a transaction, it locks each table that the script alters or drops. After a wait, the script must
     /// be planned again.
@@ -101,8 +105,7 @@ impl Scripts {
             let (name, wanted) = tables.into_iter().find_map(locked)?;
             (name, wanted, owner)
         };
-        let (clock, timeout) =
-            (Arc::clone(&self.node.clock), planned.transaction_limits().lock_timeout);
+        let (clock, timeout) = (Arc::clone(&self.clock), planned.transaction_limits().lock_timeout);
         Some(async move { owner.acquire(wanted, &name, &clock, timeout).await })
     }
 }

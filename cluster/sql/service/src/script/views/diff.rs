@@ -66,14 +66,14 @@ impl ScriptRun {
         &self,
         views: &[Arc<TableDefinition>; 2],
     ) -> Result<[Snapshot; 2], Stop> {
-        let (scripts, mut reader) = (&self.scripts, self.reader());
+        let (scripts, mut reader) = (&self.scripts, self.session.reader());
         let (timeline, clock) = (scripts.timeline().await?, &scripts.node.clock);
         let relations = views.iter().map(|view| view.managed().ok_or_else(|| dropped(&view.name)));
         let relations = relations.collect::<Result<Vec<_>>>()?;
         let deadline = clock.instant() + reader.settings.timeout;
         reader.settings.fails_if_behind = false;
         loop {
-            let mut read = scripts.read(&timeline, &relations, &reader, false).await?;
+            let mut read = scripts.relations.read(&timeline, &relations, &reader, false).await?;
             if let Some(warning) = read.warning {
                 let cause = warning.split(';').next().unwrap_or_default();
                 return Err(Error::Invalid(format!(

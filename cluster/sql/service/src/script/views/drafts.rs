@@ -111,7 +111,7 @@ impl ScriptRun {
         if let Some(view) = planner.catalog.snapshot().await?.catalog.view_with_id(id) {
             hand_over(&timeline, view).await?;
         }
-        self.note_write();
+        self.session.note_write();
         for warning in warnings.into_iter().flatten() {
             send(events, Event::Warning(warning)).await?;
         }

@@ -66,7 +66,7 @@ impl ScriptRun {
     /// Waits, for as long as a query would, until a view has the writes that it has missed. Its readers
     /// are no longer warned that it is suspended.
     async fn await_writes(&self, name: &str) -> Result<(), Stop> {
-        let (scripts, mut reader) = (&self.scripts, self.reader());
+        let (scripts, mut reader) = (&self.scripts, self.session.reader());
         let catalog = &scripts.planner.catalog.snapshot().await?.catalog;
         let is_served = |view: &&Arc<_>| {
             TableDefinition::materialization(view).is_some_and(|it| it.served.is_some())
@@ -77,7 +77,7 @@ impl ScriptRun {
         };
         reader.floor.raise(timeline.now());
         reader.settings.fails_if_behind = false;
-        scripts.read(&timeline, &[view], &reader, false).await.map(drop)
+        scripts.relations.read(&timeline, &[view], &reader, false).await.map(drop)
     }
 }
 

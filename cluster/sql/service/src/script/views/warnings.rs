@@ -331,7 +331,7 @@ impl ScriptRun {
             if !includes_failed && self.scripts.pipelines.has_failed(&lineage) {
                 continue;
             }
-            let user = self.user.as_ref().map(|user| user.identity.as_str());
+            let user = self.session.user.as_ref().map(|user| user.identity.as_str());
             let warning = self.scripts.pipelines.staleness(&lineage, user).await;
             let is_news = !std::mem::replace(was_stale, warning.is_some());
             if let Some(warning) = warning.filter(|_| is_news) {

@@ -21,12 +21,12 @@ mod conflicts;
 mod errors;
 mod isolation;
 mod keys;
-pub(crate) mod locks;
+mod locks;
 mod parts;
 mod queries;
 mod restored;
-pub(crate) mod sequences;
-pub(crate) mod values;
+mod sequences;
+mod values;
 mod writer;
 
 use std::sync::Arc;
@@ -35,25 +35,67 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
+use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::Opener;
 use tokio::sync::mpsc;
 
 use self::changes::Collected;
 pub(in crate::script) use self::errors::commit_failed;
+use self::locks::KeyLocks;
 use self::queries::job_rows;
+use self::sequences::Sequences;
+use self::values::InsertPlans;
+pub(crate) use self::values::Inserted;
 use self::writer::{Outcome, Prepared, Writer, confirmation};
 pub(in crate::script) use self::writer::{flush_versions, offload};
 use super::full_disk::deleted_from;
+use super::sessions::Sessions;
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
+use crate::planning::ScriptPlanner;
+use crate::statements::Statements;
 
 const COMMITTED_EARLY: &str = "this statement and those before it are committed separately, because \
     together they exceed 'transaction.size-limit' or the leader's memory";
+
+/// What the writes of one leader share.
+pub(crate) struct Writes {
+    context: ConnectorContext,
+    timeline: Arc<Opener>,
+    planner: Arc<ScriptPlanner>,
+    statements: Arc<Statements>,
+    sessions: Arc<Sessions>,
+    inserts: InsertPlans,
+    key_locks: KeyLocks,
+    sequences: Arc<Sequences>,
+}
+
+impl Writes {
+    pub(crate) fn new(
+        context: &ConnectorContext,
+        timeline: &Arc<Opener>,
+        planner: &Arc<ScriptPlanner>,
+        statements: &Arc<Statements>,
+        sessions: &Arc<Sessions>,
+    ) -> Self {
+        Self {
+            context: context.clone(),
+            timeline: Arc::clone(timeline),
+            planner: Arc::clone(planner),
+            statements: Arc::clone(statements),
+            sessions: Arc::clone(sessions),
+            inserts: InsertPlans::default(),
+            key_locks: KeyLocks::default(),
+            sequences: Arc::default(),
+        }
+    }
+}
 
 impl ScriptRun {
     /// Runs a statement, with the job that returns its rows if it has one. `number` counts the jobs of
@@ -71,7 +113,7 @@ impl ScriptRun {
         }
         let deleted = deleted_from(&plan);
         let apply = async {
-            let _permit = self.scripts.statements.queries.admit(self.user.as_ref())?;
+            let _permit = self.scripts.statements.queries.admit(self.session.user.as_ref())?;
             if plan.has_parts() {
                 return self.write_parts(plan, timeout, events).boxed().await;
             }
@@ -79,22 +121,23 @@ impl ScriptRun {
             let (writer, mut prepared) = self.waiting(timeout, events, prepare).await?;
             let outcome = std::mem::take(&mut prepared.outcome);
             // From here on, a timeout must not report a statement as failed that has been committed.
-            writer.commit(prepared).await?.inspect(|_| self.note_write());
+            writer.commit(prepared).await?.inspect(|_| self.session.note_write());
             Ok::<_, Stop>((writer, outcome))
         };
         let apply = async { self.scripts.with_remedy(&deleted, apply.await).await };
-        let (writer, Outcome { count, replaced, returned }) = match self.transaction() {
+        let (writer, Outcome { count, replaced, returned }) = match self.session.transaction() {
             Some(transaction) => {
                 let _turn = transaction.turn.lock().await;
                 transaction.check_not_aborted()?;
                 let aborts =
-                    |_: &Stop| _ = (!self.is_replanned()).then(|| transaction.rewind(true));
+                    |_: &Stop| _ = (!self.writes.is_replanned()).then(|| transaction.rewind(true));
                 apply.await.inspect_err(aborts)?
             }
             None => apply.await?,
         };
         let of_input = lock(&writer.queries.notes).take_warnings(true).into_iter();
-        let mut warnings: Vec<_> = of_input.map(|warning| self.quoting.warning(warning)).collect();
+        let mut warnings: Vec<_> =
+            of_input.map(|warning| self.session.quoting.warning(warning)).collect();
         warnings.extend((replaced > 0).then(|| {
             format!(
                 "table '{}' has lost {replaced} of its rows, whose keys the statement gave to others: \
@@ -125,11 +168,16 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
         let (scripts, timeline) = (&self.scripts, self.scripts.timeline().await?);
-        let (plan, client) = (Arc::new(plan), self.client.clone());
-        let mut planned =
-            Writer::new(scripts, plan, timeline, self.transaction(), client, self.limits);
+        let (plan, client) = (Arc::new(plan), self.session.client.clone());
+        let mut planned = scripts.writes.writer(
+            plan,
+            timeline,
+            self.session.transaction(),
+            client,
+            self.session.limits,
+        );
         planned.lock_table().await?;
-        self.check_not_altered(&planned.plan.table)?;
+        self.writes.check_not_altered(&planned.plan.table)?;
         self.pin_transaction().boxed().await?;
         loop {
             let (mut plan, mut locks) = (WritePlan::clone(&planned.plan), None);
@@ -146,7 +194,7 @@ impl ScriptRun {
                     Box::pin(scripts.check_not_followed(&plan.table)).await?;
                 }
                 // Its queries must see every change of the locked tables.
-                self.reader().floor.raise(planned.timeline.now());
+                self.session.reader().floor.raise(planned.timeline.now());
             }
             let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
             let mut writer = planned.with_queries(plan, context);
@@ -156,7 +204,7 @@ impl ScriptRun {
             };
             if let Some(transaction) = writer.overflows(&rows) {
                 let must_repeat = locks.take().is_some();
-                scripts.commit_implicit(transaction, &self.reader().floor).await?;
+                scripts.commit_implicit(transaction, &self.session.reader().floor).await?;
                 send(events, Event::Warning(COMMITTED_EARLY.to_owned())).await?;
                 (planned.transaction, writer.transaction) = (None, None);
                 planned.lock_table().await?;
@@ -166,7 +214,7 @@ impl ScriptRun {
             }
             let own = writer.clone();
             let Some(locks) = locks else {
-                let prepared = own.prepare_insert(rows, scripts.key_locks.clone());
+                let prepared = own.prepare_insert(rows, scripts.writes.key_locks.clone());
                 return Ok((writer, offload(prepared).await?));
             };
             let prepared = offload(async move {

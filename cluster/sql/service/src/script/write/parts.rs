@@ -42,15 +42,20 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(Writer, Outcome), Stop> {
         let timeline = self.scripts.timeline().await?;
-        let open = self.transaction();
+        let open = self.session.transaction();
         let transaction = open.clone().unwrap_or_else(|| self.begin_own(Arc::clone(&timeline)));
         let (plan, joined) = (Arc::new(plan), Some(Arc::clone(&transaction)));
-        let planned =
-            Writer::new(&self.scripts, plan, timeline, joined, self.client.clone(), self.limits);
+        let planned = self.scripts.writes.writer(
+            plan,
+            timeline,
+            joined,
+            self.session.client.clone(),
+            self.session.limits,
+        );
         let prepare = async {
             for write in planned.plan.writes() {
                 planned.of_part(write).lock_table().await?;
-                self.check_not_altered(&write.table)?;
+                self.writes.check_not_altered(&write.table)?;
             }
             self.pin_transaction().boxed().await?;
             let attempt = Attempt::begin(&transaction);
@@ -82,7 +87,7 @@ impl ScriptRun {
             Box::pin(lock_alone(&planned.timeline, planned.transaction.as_ref(), &mut plan))
                 .await?;
         // Its queries must see every change of the locked tables.
-        self.reader().floor.raise(planned.timeline.now());
+        self.session.reader().floor.raise(planned.timeline.now());
         let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
         let writer = planned.with_queries(plan, context);
         let parts =

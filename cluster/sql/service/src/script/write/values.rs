@@ -23,11 +23,11 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Progress};
 use rainstorm_timeline::Timestamp;
 
+use super::Writes;
 use super::errors::failed;
-use super::writer::{Writer, confirmation, offload};
+use super::writer::{confirmation, offload};
 use crate::events::{Events, Stop, send};
 use crate::planning::{Planned, session_of};
-use crate::script::Scripts;
 use crate::script::basis::Basis;
 use crate::session::clients::Client;
 use crate::session::floors::Floor;
@@ -43,7 +43,7 @@ const TINY_BYTES: usize = 16 << 10;
 type Key = (Option<String>, Option<String>, Shape);
 
 /// The planned INSERTs.
-pub(crate) struct InsertPlans(Mutex<LruCache<Key, Arc<InsertPlan>>>);
+pub(super) struct InsertPlans(Mutex<LruCache<Key, Arc<InsertPlan>>>);
 
 impl Default for InsertPlans {
     fn default() -> Self {
@@ -67,7 +67,7 @@ pub(crate) struct Inserted {
     pub(crate) at: Timestamp,
 }
 
-impl Scripts {
+impl Writes {
     /// Keeps the plan of a request if it is an INSERT … VALUES.
     pub(in crate::script) fn remember_insert(&self, request: &ExecuteRequest, planned: &Planned) {
         if let ([Step::Write(write)], true) = (&planned.steps[..], is_plain(request))
@@ -91,20 +91,8 @@ impl Scripts {
         }
     }
 
-    /// Answers a request if it is a lookup or an INSERT that needs no planning. Returns the timestamp of
-    /// its write, or 0.
-    pub(in crate::script) async fn answer_unplanned(
-        &self,
-        request: &ExecuteRequest,
-        events: &Events,
-    ) -> Result<Option<Timestamp>, Stop> {
-        if self.answer_lookup(request, events).boxed().await? {
-            return Ok(Some(Timestamp::default()));
-        }
-        self.answer_insert(request, events).boxed().await
-    }
-
-    async fn answer_insert(
+    /// Answers a request if it is an INSERT that needs no planning. Returns the timestamp of its write.
+    pub(in crate::script) async fn answer_insert(
         &self,
         request: &ExecuteRequest,
         events: &Events,
@@ -119,9 +107,9 @@ impl Scripts {
         let [statement] = &statements[..] else { return Ok(None) };
         let Some(insert) = ValuesInsert::of(statement, &[]) else { return Ok(None) };
         let (user, floor) =
-            (request.variables.get(USER).map(String::as_str), self.floors.of(request));
+            (request.variables.get(USER).map(String::as_str), self.sessions.floors.of(request));
         let implicit = request.variables.get(IMPLICIT_VARIABLE).map(String::as_str);
-        let client = self.clients.of(request);
+        let client = self.sessions.clients.of(request);
         let inserting =
             self.repeat_insert(&request.session, client, user, implicit, &floor, &insert).boxed();
         let inserted = tokio::select! {
@@ -145,20 +133,20 @@ impl Scripts {
         floor: &Floor,
         insert: &ValuesInsert<'_>,
     ) -> Result<Option<Inserted>, Stop> {
-        let alterations = self.transactions.alterations.count();
+        let alterations = self.sessions.transactions.alterations.count();
         let Some(plan) = self.insert_plan(session, user, implicit, &insert.shape).await? else {
             return Ok(None);
         };
-        let Some(timeline) = self.runner.timeline().if_open() else { return Ok(None) };
+        let Some(timeline) = self.timeline.if_open() else { return Ok(None) };
         let values = plan.write.values.as_ref();
-        let Some(columns) = values.and_then(|it| it.columns(insert, self.node.clock.now_ms()))
+        let Some(columns) = values.and_then(|it| it.columns(insert, self.context.clock.now_ms()))
         else {
             return Ok(None);
         };
         let rows = RecordBatch::try_from_iter(columns.into_iter().map(|column| ("", column)))
             .map_err(failed)?;
         let is_tiny = row_bytes(&rows) < TINY_BYTES;
-        let transaction = implicit.map(|id| self.implicit_transaction(id)).transpose()?;
+        let transaction = implicit.map(|id| self.sessions.transactions.implicit(id)).transpose()?;
         let _turn = OptionFuture::from(transaction.as_ref().map(|open| open.turn.lock())).await;
         if let Some(transaction) = &transaction {
             let has_room =
@@ -168,10 +156,10 @@ impl Scripts {
             }
         }
         let write = Arc::clone(&plan.write);
-        let writer = Writer::new(self, write, timeline, transaction.clone(), client, plan.limits);
+        let writer = self.writer(write, timeline, transaction.clone(), client, plan.limits);
         let prepare = async {
             writer.lock_table().await?;
-            if self.transactions.alterations.affect(&plan.write.table, alterations) {
+            if self.sessions.transactions.alterations.affect(&plan.write.table, alterations) {
                 return Ok(None);
             }
             let collect = writer.clone().collect_inserted(stream::iter([Ok(rows)]).boxed()).boxed();

@@ -16,6 +16,7 @@ use rainstorm_relation::{Part, Snapshot};
 use rainstorm_runtime::batch_query::tables_of;
 use rainstorm_timeline::{Access, Definition, Locks, Timeline, Timestamp, Write, WrittenRows};
 
+use super::Writes;
 use super::changes::{ChangedRows, Changes, Collected, new_rows};
 use super::conflicts::Upsert;
 use super::errors::{commit_failed, duplicate_key, failed};
@@ -25,7 +26,6 @@ use super::queries::{HeldRows, Queries, Rows};
 use super::sequences::Sequences;
 use crate::events::Stop;
 use crate::own_thread::on_own_thread;
-use crate::script::Scripts;
 use crate::script::transaction::locks::Owner;
 use crate::script::transaction::state::{Transaction, check_size};
 use crate::session::clients::Client;
@@ -113,22 +113,24 @@ fn wanted(
     (Arc::clone(table), if is_own { Access::Read } else { access })
 }
 
-impl Writer {
-    pub(super) fn new(
-        scripts: &Scripts,
+impl Writes {
+    /// Returns the writer of a statement.
+    pub(super) fn writer(
+        &self,
         plan: Arc<WritePlan>,
         timeline: Arc<Timeline>,
         transaction: Option<Arc<Transaction>>,
         client: Option<Arc<Client>>,
         limits: TransactionLimits,
-    ) -> Self {
-        let locks = scripts.transactions.owner(transaction.as_ref(), client);
-        let queries =
-            Arc::new(Queries::new(scripts.node.connectors.clone(), plan.memory_budget_bytes));
-        let sequences = Arc::clone(&scripts.sequences);
-        Self { plan, queries, timeline, sequences, transaction, locks, limits }
+    ) -> Writer {
+        let locks = self.sessions.transactions.owner(transaction.as_ref(), client);
+        let queries = Arc::new(Queries::new(self.context.clone(), plan.memory_budget_bytes));
+        let sequences = Arc::clone(&self.sequences);
+        Writer { plan, queries, timeline, sequences, transaction, locks, limits }
     }
+}
 
+impl Writer {
     /// Returns a writer for a plan whose queries have been prepared, with the context of their sources.
     pub(super) fn with_queries(&self, plan: WritePlan, context: ConnectorContext) -> Self {
         let queries = Arc::new(Queries::new(context, plan.memory_budget_bytes));
