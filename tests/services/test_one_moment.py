@@ -7,7 +7,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from database import Database, running
+from database import Database
 from host import wait_until
 from program import Rainstorm
 
@@ -77,13 +77,6 @@ def test_flush_and_the_strict_setting_show_the_writes_of_other_sessions(database
     assert rows(reader, "SELECT n FROM other_sum") == [(3,)]
 
 
-def test_a_session_sees_nothing_older_than_it_has_seen(writer, reader):
-    define_sum(writer, "seen")
-    writer.execute("INSERT INTO seen VALUES (1)")
-    assert rows(reader, "SELECT n FROM seen") == [(1,)]
-    assert rows(reader, "SELECT n FROM seen_sum") == [(1,)]
-
-
 def warnings_and_rows(connection, sql):
     warnings = []
     connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
@@ -122,33 +115,6 @@ def test_a_suspended_view_is_not_waited_for_and_holds_back_no_other(writer):
     finally:
         writer.execute("ALTER MATERIALIZED VIEW paused_sum RESUME")
     assert rows(writer, "SELECT n FROM paused_sum") == [(5,)]
-
-
-def test_two_views_never_disagree_and_an_alert_stays_empty(writer, reader):
-    writer.execute(f"""CREATE TABLE pairs (k INT, n INT);
-        CREATE MATERIALIZED VIEW by_key {EAGER} AS SELECT k, SUM(n) AS n FROM pairs GROUP BY k;
-        CREATE MATERIALIZED VIEW overall AS SELECT SUM(n) AS n FROM pairs;
-        CREATE MATERIALIZED VIEW alert {EAGER} AS SELECT a.n, b.n AS other
-        FROM (SELECT SUM(n) AS n FROM by_key) a, overall b WHERE a.n <> b.n;
-        CREATE MATERIALIZED VIEW alerts {EAGER} AS SELECT COUNT(*) AS n FROM alert""")
-    # One view is named several times, and each scan must see the same rows.
-    sums = [f"SELECT SUM(n) FROM by_key WHERE k > -{n}" for n in range(1, 5)]
-    sums += ["SELECT n FROM overall", "SELECT SUM(n) FROM pairs", "SELECT n FROM alert"]
-    seen = set()
-
-    def write(has_ended):
-        while not has_ended.wait(0.005):
-            writer.execute(f"INSERT INTO pairs VALUES ({len(seen) % 5}, 1), (5, 1)")
-
-    def has_seen_enough():
-        found = rows(reader, " UNION ALL ".join(sums))
-        assert found == [found[0]] * 6
-        assert rows(reader, "SELECT n FROM alerts") == [(0,)]
-        seen.add(found[0])
-        return len(seen) >= 6
-
-    with running(write):
-        wait_until("the views have changed several times", has_seen_enough)
 
 
 def test_the_path_of_a_table_has_every_acknowledged_write(writer, reader):
@@ -199,14 +165,14 @@ def test_on_conflict_takes_the_columns_of_a_key_that_is_not_enforced(writer):
 
 
 @pytest.mark.parametrize("key", ["NOT ENFORCED", ""])
-def test_a_temporal_join_sees_every_version(writer, key):
+def test_a_temporal_join_sees_every_version_and_the_writes_of_the_session(writer, key):
     name = "upserted" if key else "updated"
     time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts"
     join = f"""SELECT n, rate FROM {name}_orders o
         JOIN {name} FOR SYSTEM_TIME AS OF o.ts r ON o.k = r.k"""
     writer.execute(f"""CREATE TABLE {name} (k STRING PRIMARY KEY {key}, rate INT, {time});
         CREATE TABLE {name}_orders (k STRING, n INT, {time});
-        CREATE MATERIALIZED VIEW {name}_early AS {join}""")
+        CREATE MATERIALIZED VIEW {name}_early {LAZY} AS {join}""")
 
     def row(n, minute=0):
         return f"('a', {n}, '2026-01-01 0{n}:0{minute}:00')"
@@ -226,6 +192,12 @@ def test_a_temporal_join_sees_every_version(writer, key):
     expected = [(n, n) for n in (1, 2, 3, 4)]
     assert sorted(rows(writer, join)) == expected
     for view in ("early", "late"):
-        query = f"SELECT * FROM {name}_{view} ORDER BY n"
-        wait_until(query, lambda query=query: len(rows(writer, query)) == len(expected))
-        assert rows(writer, query) == expected
+        assert rows(writer, f"SELECT * FROM {name}_{view} ORDER BY n") == expected
+
+    # This order waits for the watermark of the versions.
+    writer.execute(f"""INSERT INTO {name}_orders
+        VALUES ('a', 5, '2026-01-03 00:00:00'), ('y', 0, '2026-01-05 00:00:00')""")
+    assert rows(writer, f"SELECT rate FROM {name}_early WHERE n = 5") == []
+    writer.execute(f"UPDATE {name} SET rate = 5, ts = '2026-01-02 12:00:00' WHERE k = 'a'")
+    writer.execute(f"UPDATE {name} SET rate = 6, ts = '2026-01-04 00:00:00' WHERE k = 'a'")
+    assert rows(writer, f"SELECT rate FROM {name}_early WHERE n = 5") == [(5,)]

@@ -18,7 +18,7 @@ from api import Api, result
 from database import Database, Faults, Session, is_fault, running, subscribe
 from host import wait_until
 from schedule import SEED
-from test_timeline_graphs import TABLES, Graph, inject
+from view_graphs import TABLES, Graph, inject
 
 REPLACEMENTS = int(os.environ.get("REPLACEMENTS", "12"))
 

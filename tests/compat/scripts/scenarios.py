@@ -674,6 +674,56 @@ class Objects(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
 
 
+class Cursors(Scenario):
+    """A stopped job whose table and view have changed since, and a view with a temporal join."""
+
+    crashes = True
+    kept = ("follower.sql",)
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts"
+        cluster.sql(f"""CREATE TABLE orders (k INT, n INT, {time});
+            CREATE TABLE rates (k INT PRIMARY KEY, rate INT, {time});
+            CREATE TABLE stock (k INT, n INT);
+            CREATE TABLE sums (k INT PRIMARY KEY NOT ENFORCED, n BIGINT);
+            CREATE MATERIALIZED VIEW rated AS SELECT o.k, n * rate AS n
+            FROM orders o JOIN rates FOR SYSTEM_TIME AS OF o.ts r ON o.k = r.k;
+            INSERT INTO stock VALUES (1, 1), (2, 2);
+            INSERT INTO rates VALUES (1, 10, '2026-01-01'), (2, 10, '2026-01-03');
+            INSERT INTO orders VALUES (1, 1, '2026-01-02'), (1, 2, '2026-01-05')""")
+        follow = "/*+ OPTIONS('source.monitor-interval' = '100 ms') */"
+        cluster.write(
+            "follower.sql",
+            f"""SET 'execution.checkpointing.interval' = '200 ms';
+            INSERT INTO sums SELECT k, SUM(n) FROM (SELECT * FROM stock {follow}
+            UNION ALL SELECT * FROM rated {follow}) GROUP BY k""",
+        )
+        cluster.run("submit", "follower.sql", "--name", "follower")
+        self.await_sum(cluster, 13)
+        if will_stop:
+            cluster.run("cancel", "follower")
+        cluster.sql("DELETE FROM stock WHERE k = 2; REFRESH MATERIALIZED VIEW rated")
+
+    def await_sum(self, cluster: Cluster, n: int) -> None:
+        total = "SELECT SUM(n) AS n FROM sums"
+        wait_until("the job is current", lambda: cluster.sql(total) == [{"n": n}])
+
+    def restores(self) -> list[Command]:
+        return [["submit", "follower.sql", "--name", "follower", "--restore"]]
+
+    def commands(self) -> list[Command]:
+        insert = """INSERT INTO orders VALUES (3, 0, '2026-01-09');
+            UPDATE rates SET rate = 100, ts = '2026-01-04' WHERE k = 1;
+            INSERT INTO rates VALUES (4, 0, '2026-01-09'); FLUSH"""
+        return [["sql", "-c", insert]]
+
+    def settle(self, cluster: Cluster) -> None:
+        self.await_sum(cluster, 211)
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in ("rated", "sums")}
+
+
 class Iceberg(Scenario):
     """A catalog, a suspended upsert sink that has gained a column, and a view of its table."""
 
@@ -952,6 +1002,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         PostgresDialect("postgres_dialect"),
         Pipeline("pipeline"),
         Objects("objects"),
+        Cursors("cursors"),
         Iceberg("iceberg"),
         Grants("grants"),
         Views("views"),

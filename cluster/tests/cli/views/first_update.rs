@@ -64,14 +64,14 @@ async fn a_follower_refuses_the_change_until_it_cannot_be_restored() {
 #[tokio::test]
 async fn no_statement_cuts_off_the_follower_of_a_view_or_a_table_silently() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
-    let tables = "CREATE TABLE t (n INT); CREATE TABLE keyed (n INT PRIMARY KEY);
-        CREATE TABLE copy (n INT PRIMARY KEY NOT ENFORCED); INSERT INTO t VALUES (1);
+    let tables = "CREATE TABLE t (n INT); CREATE TABLE fixed (n INT) APPEND ONLY;
+        CREATE TABLE copy (n INT); INSERT INTO t VALUES (1);
         CREATE MATERIALIZED VIEW v AS SELECT n FROM t";
     cluster.sql(tables).await;
     let followed = "/*+ OPTIONS('source.monitor-interval' = '50 ms') */";
     let job = format!(
         "SET 'execution.checkpointing.interval' = '100 ms';
-        INSERT INTO copy SELECT n FROM v {followed} UNION ALL SELECT n FROM keyed {followed}"
+        INSERT INTO copy SELECT n FROM v {followed} UNION ALL SELECT n FROM fixed {followed}"
     );
     cluster.write("job.sql", &job);
     cluster.run(["submit", "job.sql", "--name", "follower"]).await.success().unwrap();
@@ -79,7 +79,7 @@ async fn no_statement_cuts_off_the_follower_of_a_view_or_a_table_silently() {
     eventually("the job has a checkpoint", has_copied).await;
     for (statement, expected) in [
         ("DELETE FROM t", "view 'v' must be rebuilt for that, but job follower follows"),
-        ("TRUNCATE keyed", "job follower follows the table, and gets no retractions"),
+        ("TRUNCATE fixed", "job follower follows the table, and gets no retractions"),
         ("REFRESH MATERIALIZED VIEW v", "job follower follows the former rows"),
     ] {
         let said = cluster.attempt(statement).await.stderr;

@@ -3,6 +3,7 @@
 mod drafts;
 mod failures;
 mod first_update;
+mod followers;
 mod foreign_commits;
 mod purge;
 mod queries;

@@ -13,13 +13,13 @@ use crate::{MirrorWrite, Timestamp, ViewCommit, ViewSpec};
 
 const HOUR: Duration = Duration::from_hours(1);
 
-fn removal(value: i64) -> Rows {
+pub(super) fn removal(value: i64) -> Rows {
     Rows::default().minus(&Rows::of(&[value]))
 }
 
 impl Leader {
     /// Changes a relation as a source does, at one timestamp for each element. Returns the last.
-    async fn mirror(&self, name: &str, changes: &[Rows]) -> Timestamp {
+    pub(super) async fn mirror(&self, name: &str, changes: &[Rows]) -> Timestamp {
         let write = |rows: &Rows| {
             let (relation, state) = (definition(name), Some("state".into()));
             vec![MirrorWrite { relation, parts: rows.parts(), state, ends: false }]
@@ -27,7 +27,7 @@ impl Leader {
         self.timeline.write_mirror_steps(changes.iter().map(write).collect()).await.unwrap()
     }
 
-    async fn replace(&self, old: &str, new: &str) {
+    pub(super) async fn replace(&self, old: &str, new: &str) {
         self.timeline.succeed(definition(old).url(), definition(new).url()).await.unwrap();
     }
 

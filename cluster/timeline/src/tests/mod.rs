@@ -1,6 +1,7 @@
 //! Tests of the log and of [`Timeline`](crate::Timeline), on a store in memory.
 
 mod cursors;
+mod jobs;
 mod leaders;
 mod log;
 mod store;

@@ -1,5 +1,6 @@
 //! The clients, which know the cluster only through SQL.
 
+mod jobs;
 pub(crate) mod reader;
 pub(crate) mod schema;
 pub(crate) mod source;

@@ -1,11 +1,12 @@
-//! Creates, replaces and drops views and sinks, and alters tables.
+//! Creates, replaces and drops views, sinks and jobs, and alters tables.
 
-use super::{Client, SessionSettings, reader};
+use super::{Client, SessionSettings, jobs, reader};
 use crate::connector::NAME;
 use crate::model::{ACCOUNTS, COUNTER, EVENTS, NOTES, ORDERS, Query, SCHEMA, Shape, TABLES};
 
 const VIEWS_MAX: usize = 5;
-const SINKS_MAX: usize = 2;
+/// The most sinks and jobs together.
+const SINKS_MAX: usize = 3;
 const HISTORY: &str = "SET HISTORY = INTERVAL '1' HOUR";
 const PARALLELISMS: [SessionSettings; 3] =
     [&[], &[("parallelism.default", "2")], &[("parallelism.default", "3")]];
@@ -16,8 +17,10 @@ enum Action {
     DropView,
     ReplaceView,
     Draft,
+    TwoDrafts,
     RefreshView,
     CreateSink,
+    StartJob,
     DropSink,
     AddColumn,
     Index,
@@ -25,21 +28,23 @@ enum Action {
     CopySourceAgain,
 }
 
-const ACTIONS: [(Action, usize); 11] = [
+const ACTIONS: [(Action, usize); 13] = [
     (Action::CreateView, 4),
     (Action::DropView, 1),
     (Action::ReplaceView, 4),
     (Action::Draft, 3),
+    (Action::TwoDrafts, 2),
     (Action::RefreshView, 1),
     (Action::CreateSink, 2),
-    (Action::DropSink, 1),
+    (Action::StartJob, 2),
+    (Action::DropSink, 2),
     (Action::AddColumn, 1),
     (Action::Index, 1),
     (Action::Compact, 1),
     (Action::CopySourceAgain, 1),
 ];
 
-/// Creates the tables, the source, two views and a sink.
+/// Creates the tables, the source, two views, a sink and a job.
 pub(crate) async fn set_up(client: &mut Client) {
     for (table, key) in
         [(ACCOUNTS, "PRIMARY KEY"), (COUNTER, "PRIMARY KEY"), (EVENTS, ""), (NOTES, "")]
@@ -59,6 +64,9 @@ pub(crate) async fn set_up(client: &mut Client) {
     if client.world.settings.includes(Action::CreateSink) {
         create_sink(client).await;
     }
+    if client.world.settings.includes(Action::StartJob) {
+        start_job(client).await;
+    }
 }
 
 pub(crate) async fn change_at_random(client: &mut Client) {
@@ -76,6 +84,10 @@ pub(crate) async fn change_at_random(client: &mut Client) {
             finish_replacement(client, &view, &query).await;
         }
         (Some(Action::Draft), Some(view)) => try_draft(client, &view).await,
+        (Some(Action::TwoDrafts), _) if views.len() > 1 => {
+            apply_together(client, &views[views.len() - 2..]).await;
+        }
+        (Some(Action::StartJob), _) => start_job(client).await,
         (Some(Action::RefreshView), Some(view)) => {
             client.insist(&format!("REFRESH MATERIALIZED VIEW {view}")).await;
         }
@@ -107,7 +119,7 @@ pub(crate) async fn change_at_random(client: &mut Client) {
     world.model().is_changing_schema = false;
 }
 
-/// Drops all sinks, whose targets are ahead of a restored cluster.
+/// Drops all sinks and jobs, whose targets are ahead of a restored cluster.
 pub(crate) async fn drop_sinks(client: &mut Client) {
     let sinks = client.world.model().sinks.clone();
     for sink in sinks.keys() {
@@ -231,6 +243,70 @@ async fn try_draft(client: &mut Client, view: &str) {
     client.insist(&discard).await;
 }
 
+/// Replaces views at one timestamp, by applying a draft of each in one transaction.
+async fn apply_together(client: &mut Client, views: &[String]) {
+    let world = client.world;
+    let mut share = world.model().newest_share(SCHEMA).clone();
+    let (mut drafts, mut are_built) = (Vec::new(), true);
+    for view in views {
+        let present = world.model().newest_query(view).clone();
+        let query = Query { added: (present.added + 1) % 3, ..present };
+        let draft = new_name(client, "draft");
+        let sql = format!("CREATE MATERIALIZED VIEW {draft} REPLACES {view} AS {}", query.sql());
+        are_built &= attempt(client, &sql).await;
+        share.queries.insert(view.clone(), query);
+        drafts.push(draft);
+    }
+    if are_built {
+        world.model().begin(SCHEMA, share);
+        if commit_drafts(client, &drafts).await {
+            return world.model().acknowledge(SCHEMA, None);
+        }
+        world.model().forget_unseen(SCHEMA);
+    }
+    for draft in drafts {
+        client.insist(&format!("DROP MATERIALIZED VIEW IF EXISTS {draft}")).await;
+    }
+}
+
+/// Returns whether the drafts have been applied.
+async fn commit_drafts(client: &mut Client, drafts: &[String]) -> bool {
+    let applying = drafts.iter().map(|draft| format!("ALTER MATERIALIZED VIEW {draft} APPLY"));
+    let statements: Vec<_> =
+        ["BEGIN".to_owned()].into_iter().chain(applying).chain(["COMMIT".to_owned()]).collect();
+    for sql in statements {
+        let Err(error) = client.execute(&sql).await else { continue };
+        // The first deletion from a table without a key rebuilds its views, and also a draft.
+        if !error.message.contains("rebuilt") {
+            client.tolerate(&error);
+        }
+        client.reconnect(&[]);
+        // The commit may still be running.
+        client.world.pause(3000..4000).await;
+        client.insist("INSERT INTO barrier VALUES (0)").await;
+        let name = &drafts[0];
+        let left = format!("SELECT COUNT(*) FROM rainstorm.relations WHERE name = '{name}'");
+        return client.insist(&left).await.rows() == [[0]];
+    }
+    true
+}
+
+async fn start_job(client: &mut Client) {
+    let world = client.world;
+    let (job, relations) = (new_name(client, jobs::PREFIX), world.model().relations());
+    let relation = world.pick(&relations).expect("there are tables");
+    if world.model().sinks.len() == SINKS_MAX {
+        return;
+    }
+    world.model().sinks.insert(job.clone(), relation.clone());
+    if let Err(error) = jobs::start(client, &job, &relation).await {
+        client.tolerate(&error);
+        // The statement may still be running.
+        world.pause(3000..4000).await;
+        drop_sink(client, &job).await;
+    }
+}
+
 async fn create_sink(client: &mut Client) {
     let world = client.world;
     let sink = new_name(client, "s");
@@ -257,6 +333,10 @@ async fn create_sink(client: &mut Client) {
 }
 
 async fn drop_sink(client: &mut Client, sink: &str) {
-    client.insist(&format!("DROP SINK IF EXISTS {sink}")).await;
+    if sink.starts_with(jobs::PREFIX) {
+        jobs::remove(client, sink).await;
+    } else {
+        client.insist(&format!("DROP SINK IF EXISTS {sink}")).await;
+    }
     client.world.model().sinks.remove(sink);
 }

@@ -129,7 +129,7 @@ pub(crate) struct Model {
     pub(crate) first_queries: BTreeMap<String, Query>,
     /// The views that exist and are not being dropped, oldest first.
     pub(crate) views: Vec<String>,
-    /// The relation of each sink that exists.
+    /// The relation of each sink or job that exists.
     pub(crate) sinks: BTreeMap<String, String>,
     pub(crate) is_changing_schema: bool,
 }
