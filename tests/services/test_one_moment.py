@@ -14,7 +14,6 @@ from program import Rainstorm
 pytestmark = pytest.mark.xdist_group("one moment")
 # Such a view is refreshed only for a statement that needs it.
 LAZY = "FRESHNESS = INTERVAL '1' HOUR"
-EAGER = "FRESHNESS = INTERVAL '0.05' SECOND"
 
 
 @pytest.fixture(scope="module")
