@@ -28,3 +28,7 @@ pub use self::config::WorkerConfig;
 pub use self::identity::AttemptId;
 pub use self::link::{GrpcMaster, MasterLink};
 pub use self::worker::{Publishing, Worker};
+
+// The tests read the tables of these connectors.
+#[cfg(test)]
+use rainstorm_builtin as _;

@@ -274,6 +274,7 @@ async fn commit_drafts(client: &mut Client, drafts: &[String]) -> bool {
     let applying = drafts.iter().map(|draft| format!("ALTER MATERIALIZED VIEW {draft} APPLY"));
     let statements: Vec<_> =
         ["BEGIN".to_owned()].into_iter().chain(applying).chain(["COMMIT".to_owned()]).collect();
+    client.reconnect(&[("table.sql-dialect", "postgres"), ("transaction.idle-timeout", "2 s")]);
     for sql in statements {
         let Err(error) = client.execute(&sql).await else { continue };
         // The first deletion from a table without a key rebuilds its views, and also a draft.
