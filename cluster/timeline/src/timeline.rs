@@ -198,6 +198,11 @@ impl Timeline {
         self.uses_version_4.load(Ordering::SeqCst)
     }
 
+    /// Returns whether this master no longer leads.
+    pub fn has_stopped(&self) -> bool {
+        self.stopped.is_cancelled()
+    }
+
     /// Returns the writes with which open transactions may conflict.
     pub fn recent_writes(&self) -> &RecentWrites {
         &self.recent_writes

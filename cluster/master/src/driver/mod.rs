@@ -422,12 +422,14 @@ impl Driver {
         if self.has_enumerators && !self.run.is_named {
             self.runner.forget_positions(&self.job, &self.run.graph).await;
         }
-        let suspends = self.outboxes.is_stuck() || self.cannot_resume(failure.as_ref());
+        let is_superseded = state == JobState::Failed && self.has_later_leader().await;
+        let suspends =
+            is_superseded || self.outboxes.is_stuck() || self.cannot_resume(failure.as_ref());
         let state = if state == JobState::Failed && suspends { JobState::Suspended } else { state };
         let failure = failure.map(|failure| self.job.explain(failure, &self.addresses));
         log_state(&self.job, state, failure.as_ref());
         let now = self.runner.node.clock.now_ms();
-        if self.run.is_named {
+        if self.run.is_named && !is_superseded {
             // Saved before the end is published, because the process may exit with its last job.
             let error = failure.clone().map(Failure::text).unwrap_or_default();
             let state = state.into();

@@ -23,6 +23,17 @@ impl Driver {
         }
     }
 
+    /// Returns whether a later leader has taken a submitted job over. This master may not know yet that it has
+    /// lost its term, and must not record that the job has ended.
+    pub(super) fn has_later_leader(&self) -> impl Future<Output = bool> + Send + use<> {
+        let store = self.run.config.adoptable.then(|| self.run.store.clone());
+        let term = self.runner.jobs.leader_epoch();
+        async move {
+            let Some(store) = store else { return false };
+            store.head().await.ok().flatten().is_some_and(|held| held.head.leader_epoch > term)
+        }
+    }
+
     /// Saves the job's status for the next leader, and returns whether that succeeded.
     pub(super) fn save_status(
         &self,

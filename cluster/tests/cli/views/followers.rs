@@ -73,7 +73,7 @@ async fn only_a_job_that_needs_append_only_input_follows_files() {
     ] {
         let plan = cluster.csv(&format!("EXPLAIN {statement}")).await;
         let scan = plan.lines().find(|line| line.contains("Scan")).unwrap();
-        assert_eq!(scan.contains("retract"), has_retractions, "{statement}: {plan}");
+        assert_eq!(scan.contains("updating"), has_retractions, "{statement}: {plan}");
     }
 }
 

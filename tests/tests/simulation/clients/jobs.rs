@@ -30,13 +30,13 @@ pub(super) async fn start(client: &mut Client, job: &str, relation: &str) -> Res
 /// Stops a job and removes its checkpoints, if it exists.
 pub(super) async fn remove(client: &mut Client, job: &str) {
     client.reconnect(&[]);
-    for verb in ["STOP", "DROP"] {
-        while let Err(error) = client.execute(&format!("{verb} JOB '{job}'")).await {
-            if error.message.contains("there is no") || error.message.contains("has ended") {
-                break;
-            }
-            client.tolerate(&error);
-            client.world.pause(200..1000).await;
-        }
+    loop {
+        // The job may have ended or never started. DROP JOB is refused if it still runs.
+        let _ = client.execute(&format!("STOP JOB '{job}'")).await;
+        let Err(error) = client.execute(&format!("DROP JOB IF EXISTS '{job}'")).await else {
+            return;
+        };
+        client.tolerate(&error);
+        client.world.pause(200..1000).await;
     }
 }

@@ -49,7 +49,12 @@ impl TimelineService for TimelineApi {
         let request = serde_json::from_slice(&request.into_inner().json)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let timeline = opener.open().await.map_err(status_of)?;
-        let reply = Box::pin(timeline.answer(request)).await.map_err(status_of)?;
+        let is_cursor = matches!(request, Request::Follow { .. });
+        let reply = Box::pin(timeline.answer(request)).await.map_err(|error| {
+            // The next leader has the same cursors, so the job need not restart.
+            let asks_again = is_cursor && timeline.has_stopped();
+            if asks_again { Status::unavailable(error.to_string()) } else { status_of(error) }
+        })?;
         let json = encode(reply).await?;
         let pieces = (0..json.len()).step_by(PIECE_BYTES).map(move |start| {
             Ok(AskReply { piece: json.slice(start..json.len().min(start + PIECE_BYTES)) })
