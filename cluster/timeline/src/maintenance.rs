@@ -363,11 +363,13 @@ fn work_of(
     }
     let is_heavy = all.inline_bytes >= MERGE_BYTES && length > notes.unmerged;
     // Files of changes are deleted as soon as their readers have passed them.
+    let positions = || {
+        let views = state.readers(relation.id).into_iter().map(|(_, at)| at);
+        let cursors = stored.cursors.values().filter_map(|it| it.range(stored.lost_until..).next());
+        views.chain(cursors.copied())
+    };
     let has_read_files = all.files > unstored.files
-        && stored
-            .changes
-            .front()
-            .is_some_and(|first| state.readers(relation.id).iter().all(|(_, at)| *at >= first.at));
+        && stored.changes.front().is_some_and(|first| positions().all(|at| at >= first.at));
     // A compaction deletes replaced files in the end, so no new statement may choose them.
     let has_old_files = notes.replaced_since.is_some_and(|since| now >= since + AGE);
     let merge = (is_long || is_heavy || has_read_files || has_old_files).then_some(Work::Merge);
