@@ -331,6 +331,14 @@ impl Pair<'_> {
             });
         let transfer = Transfer::Rows(columns.to_vec());
         let outputs = self.selected(columns, Some(new.join_type)).and_then(|it| it.outputs);
+        // Without retractions one match is final, so these joins do not store a row that has one.
+        let has_needed_rows = old.inputs.contains(&ChangelogMode::Retract)
+            || match old.join_type {
+                JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full => true,
+                JoinType::LeftAnti | JoinType::RightAnti => outputs.is_some(),
+                _ => false,
+            };
+        let is_complete = is_complete && has_needed_rows;
         let emitting = is_complete.then(|| transfer.clone());
         (is_complete || outputs.is_some()).then_some(Match { transfer, outputs, emitting })
     }

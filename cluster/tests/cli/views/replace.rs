@@ -132,3 +132,34 @@ async fn dependents_of_an_append_only_view_follow_its_replacement_and_can_be_dro
     let left = cluster.run(["fs", "ls", "-r", "/"]).await.stdout;
     assert!(!left.contains("view-total"), "{left}");
 }
+
+#[tokio::test]
+async fn a_join_that_has_dropped_its_matched_rows_does_not_compute_the_new_view() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let tables = "CREATE TABLE l (k INT NOT NULL, n INT); CREATE TABLE r (k INT NOT NULL, n INT);
+        INSERT INTO r VALUES (1, 5)";
+    cluster.sql(tables).await;
+    let exists = |test: &str| format!("EXISTS (SELECT 1 FROM r WHERE r.k = l.k AND {test})");
+    let (above, below) = (exists("r.n > l.n"), exists("r.n < l.n"));
+    let queries = [
+        (format!("SELECT n FROM l WHERE {above}"), format!("SELECT k + n n FROM l WHERE {above}")),
+        (format!("SELECT n FROM l WHERE {above}"), format!("SELECT n + 1 n FROM l WHERE {above}")),
+        (
+            format!("SELECT n FROM l WHERE NOT {above}"),
+            format!("SELECT n FROM l WHERE NOT {below}"),
+        ),
+        (
+            format!("SELECT n FROM l WHERE {above} OR n = 0"),
+            format!("SELECT n FROM l WHERE {above} OR n = 7"),
+        ),
+    ];
+    for (number, (query, _)) in queries.iter().enumerate() {
+        cluster.sql(&format!("CREATE MATERIALIZED VIEW v{number} AS {query}")).await;
+    }
+    cluster.sql("INSERT INTO l VALUES (1, 1), (1, 7), (2, 2); FLUSH").await;
+    for (number, (_, query)) in queries.iter().enumerate() {
+        let script =
+            format!("ALTER MATERIALIZED VIEW v{number} AS {query}; SELECT * FROM v{number}");
+        assert_eq!(cluster.sql(&script).await, cluster.sql(query).await, "{query}");
+    }
+}
