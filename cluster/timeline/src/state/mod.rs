@@ -229,16 +229,7 @@ impl State {
         let before = (stored.retracted, stored.lost_until);
         stored.apply(entry.clone(), at);
         let may_break_views = before != (stored.retracted, stored.lost_until);
-        let changed = stored.changed;
-        if relation.ends.last().is_some_and(|(_, end)| *end != stored.rows) {
-            let is_write = matches!(entry, Entry::Write { .. });
-            relation.ends.retain(|(from, _)| is_write && *from < at);
-            relation.ends.push((if is_write { at } else { Timestamp::default() }, stored.rows));
-        }
-        relation
-            .handle
-            .changed
-            .send_if_modified(|last| std::mem::replace(last, changed) != changed);
+        relation.publish(&entry, at);
         match entry {
             Entry::Write { .. } => self.schedule.change_table(id, at),
             Entry::Absorb { files, .. } => {
@@ -265,11 +256,7 @@ impl State {
             Entry::Period { period_ms } => {
                 self.schedule.set_period(id, Duration::from_millis(period_ms));
             }
-            Entry::End => {
-                // Its cursors continue with its successor.
-                relation.handle.changed.send_modify(|_| {});
-                self.schedule.end(id, at);
-            }
+            Entry::End => self.schedule.end(id, at),
             Entry::Succeed { predecessor, .. } => self.hand_over(&predecessor, url, at),
             Entry::History { .. } => {
                 relation.is_history_full = false;

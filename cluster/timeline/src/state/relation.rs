@@ -219,6 +219,20 @@ impl Relation {
         }
     }
 
+    /// Shows an entry that has been applied to its readers, and wakes those that wait for it.
+    pub(super) fn publish(&mut self, entry: &Entry, at: Timestamp) {
+        let (rows, changed) = (self.stored.rows, self.stored.changed);
+        if self.ends.last().is_some_and(|(_, end)| *end != rows) {
+            let is_write = matches!(entry, Entry::Write { .. });
+            self.ends.retain(|(from, _)| is_write && *from < at);
+            self.ends.push((if is_write { at } else { Timestamp::default() }, rows));
+        }
+        // After its end, its cursors continue with its successor.
+        let has_ended = matches!(entry, Entry::End);
+        let differs = |last: &mut Timestamp| std::mem::replace(last, changed) != changed;
+        self.handle.changed.send_if_modified(|last| differs(last) || has_ended);
+    }
+
     /// Forgets the files that cannot be read without the lost changes up to a timestamp.
     pub(super) fn drop_bases_before(&mut self, until: Timestamp) {
         let last = self.bases.last().map_or(until, |(from, _)| until.min(*from));

@@ -168,14 +168,9 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(Writer, Prepared), Stop> {
         let (scripts, timeline) = (&self.scripts, self.scripts.timeline().await?);
-        let (plan, client) = (Arc::new(plan), self.session.client.clone());
-        let mut planned = scripts.writes.writer(
-            plan,
-            timeline,
-            self.session.transaction(),
-            client,
-            self.session.limits,
-        );
+        let (client, limits) = (self.session.client.clone(), self.session.limits);
+        let transaction = self.session.transaction();
+        let mut planned = scripts.writes.writer(plan.into(), timeline, transaction, client, limits);
         planned.lock_table().await?;
         self.writes.check_not_altered(&planned.plan.table)?;
         self.pin_transaction().boxed().await?;
