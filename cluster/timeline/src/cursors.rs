@@ -12,7 +12,6 @@ use rainstorm_core::connector::timeline::{Cursor, Definition, Timestamp};
 use rainstorm_core::{Error, Result};
 use rainstorm_relation::{Part, Reply, Snapshot};
 
-use crate::files::dropped;
 use crate::follow::Follower;
 use crate::log::superseded;
 use crate::state::State;
@@ -72,7 +71,12 @@ impl Timeline {
     /// Returns what a job lacks after its cursor, and holds its next position under `name`.
     pub(crate) async fn advance(self: &Arc<Self>, after: &Cursor, name: &str) -> Result<Reply> {
         self.await_change(after).await?;
-        let current = self.current(&after.url).ok_or_else(|| dropped(&after.url))?;
+        let current = self.current(&after.url).ok_or_else(|| {
+            Error::Invalid(format!(
+                "the table or view that the job follows has been dropped: {}",
+                after.url
+            ))
+        })?;
         self.load(&current).await?;
         if after.changed.is_some() && current.url() != after.url {
             let own = self.with(&after.url, |it| Arc::clone(&it.stored.definition));

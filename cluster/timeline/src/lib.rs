@@ -12,6 +12,7 @@
 //! - `position`: names the relation and the incarnation of the cluster that a timestamp belongs to
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
+//! - `versioned`: holds a compaction back until temporal joins have read all versions
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
 //! - `written`: the rows that have been written while transactions are open, without I/O
 //! - `keyed`: the keyed store, a cache of rows
@@ -47,6 +48,7 @@ mod succession;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod versioned;
 mod views;
 mod write;
 mod written;

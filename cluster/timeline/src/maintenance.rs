@@ -18,6 +18,7 @@ use crate::state::State;
 use crate::state::record::Entry;
 use crate::state::relation::{Handle, Relation, Run};
 use crate::timeline::{Followers, Timeline, on_thread};
+use crate::versioned::Compaction;
 
 /// The shortest time between two rounds, and that while something is waiting to become due.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -239,9 +240,13 @@ impl Timeline {
                 });
                 (Arc::clone(&relation.stored.definition), urls.collect::<BTreeSet<_>>())
             })?;
+            let allowed @ Compaction::Allowed { .. } = self.begin_compaction(&handle).await? else {
+                return Ok(());
+            };
             let table = StoredTable::new(&relation, &self.context);
             on_thread(async move { table.maintain().await.and(table.sweep_changes(&kept).await) })
                 .await?;
+            drop(allowed);
             self.refresh(&handle).await
         };
         let mut changed = handle.changed.subscribe();

@@ -19,6 +19,7 @@ use rainstorm_sdfs::is_using_reserve;
 
 use crate::files::Alone;
 use crate::opener::Opener;
+use crate::versioned::Compaction;
 
 impl Opener {
     /// Creates the sink with which the leader commits to a table or maintains it.
@@ -49,6 +50,11 @@ impl Table {
     /// Writes the table's recent changes to its files.
     async fn flush(&self) -> Result<()> {
         Box::pin(self.opener.open().await?.flush(&self.definition)).await
+    }
+
+    async fn begin_compaction(&self) -> Result<Compaction> {
+        let timeline = self.opener.open().await?;
+        Box::pin(timeline.begin_compaction(&*timeline.load(&self.definition).await?)).await
     }
 
     /// Lists the table's files after work that other writers need not wait for.
@@ -165,7 +171,14 @@ impl Sink for TimelineSink {
             return self.table.change(self.files.maintain(operation)).await;
         }
         self.table.flush().await?;
+        let allowed = match operation {
+            Maintenance::Compact => {
+                Some(self.table.begin_compaction().await?.check(&self.table.definition.name)?)
+            }
+            _ => None,
+        };
         let outcome = self.files.maintain(operation).await?;
+        drop(allowed);
         self.table.refresh().await.map(|()| outcome)
     }
 
@@ -206,7 +219,11 @@ impl BackgroundMaintenance for Rounds {
     }
 
     async fn run(&self) -> Result<()> {
+        let allowed @ Compaction::Allowed { .. } = self.table.begin_compaction().await? else {
+            return Ok(());
+        };
         let ran = self.files.run().await;
+        drop(allowed);
         ran.and(self.table.refresh().await)
     }
 

@@ -9,7 +9,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 use super::Binder;
 use crate::infer::choose;
 use crate::inspect::describe;
-use crate::settings::{Cursors, TimelineUse};
+use crate::settings::{Cursors, RuntimeMode, TimelineUse};
 
 /// What a query reads of its managed relations, unless it is the query of a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,8 @@ impl Binder<'_> {
         if hinted.implementation()?.lookups().answers_lookups(&hinted.options) {
             return None;
         }
-        if !describe(&hinted).ok()?.bounded {
+        let is_batch = self.context.session.settings.runtime_mode() == RuntimeMode::Batch;
+        if !describe(&hinted).ok()?.bounded && !is_batch {
             let has_cursor = match self.context.session.settings.cursors {
                 Cursors::None => false,
                 Cursors::Mutable => table.is_mutable(),

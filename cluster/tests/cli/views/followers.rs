@@ -93,3 +93,43 @@ async fn a_job_stops_if_its_view_gets_another_key() {
     cluster.shows(failed, &["follower"]).await;
     assert_eq!(cluster.sql("SELECT * FROM copy").await, ["1,2"]);
 }
+
+#[tokio::test]
+async fn a_table_that_is_always_followed_can_be_changed_and_warns_of_what_its_job_loses() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let create = "CREATE TABLE t (k INT, n INT) WITH ('source.monitor-interval' = '50 ms');
+        CREATE TABLE copy (k INT PRIMARY KEY NOT ENFORCED, n INT); INSERT INTO t VALUES (1, 1), (2, 2)";
+    cluster.sql(create).await;
+    submit(&cluster, "INSERT INTO copy SELECT * FROM t", &[]).await;
+    cluster.shows("SELECT * FROM copy", &["1,1", "2,2"]).await;
+    cluster.sql("UPDATE t SET n = 5 WHERE k = 1; DELETE FROM t WHERE k = 2").await;
+    cluster.shows("SELECT * FROM copy", &["1,5"]).await;
+    for (statement, warning) in [
+        ("ALTER TABLE t DROP n", "job follower follows table 't', and reads NULL in column 'n'"),
+        ("DROP TABLE t", "job follower follows table 't', and gets no further changes"),
+    ] {
+        let said = cluster.attempt(statement).await.stderr;
+        assert!(said.contains(warning), "{statement}: {said}");
+    }
+}
+
+#[tokio::test]
+async fn a_compaction_waits_until_a_temporal_join_has_read_every_version() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts";
+    let create = format!(
+        "CREATE TABLE rates (k INT PRIMARY KEY, rate INT, {time}); CREATE TABLE paid (k INT, {time});
+        CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '1' HOUR AS
+        SELECT rate FROM paid LEFT JOIN rates FOR SYSTEM_TIME AS OF paid.ts r ON paid.k = r.k;
+        INSERT INTO rates VALUES (1, 1, '2026-01-01')"
+    );
+    cluster.sql(&create).await;
+    let update = |day| format!("UPDATE rates SET rate = {day}, ts = '2026-01-0{day}';");
+    let compact = "ALTER TABLE rates COMPACT";
+    cluster.sql(&format!("{} {} {compact}", update(3), update(5))).await;
+    cluster.sql(&format!("ALTER MATERIALIZED VIEW v SUSPEND; {} {}", update(7), update(9))).await;
+    cluster.refuses(compact, "view 'v' has not read all versions").await;
+    let script = "ALTER MATERIALIZED VIEW v RESUME; INSERT INTO paid VALUES (1, '2026-01-02'),
+        (1, '2026-01-04'), (1, '2026-01-06'), (1, '2026-01-08'), (1, '2026-01-10'); SELECT * FROM v";
+    assert_eq!(cluster.sql(script).await, ["1", "3", "5", "7"]);
+}

@@ -23,7 +23,7 @@ use crate::bind::RowOrder;
 use crate::check::types::check_constants;
 use crate::context::QueryContext;
 use crate::diagnose::{from_datafusion_in, from_datafusion_in_query};
-use crate::error::{SqlErrors, unsupported};
+use crate::error::{SqlError, SqlErrors, unsupported};
 use crate::execution::Engine;
 use crate::query::assign::{Assigned, to_column};
 use crate::query::batch::{self, BatchPlan};
@@ -49,6 +49,8 @@ pub(super) fn plan(
 ) -> Result<(ChangeQuery, LogicalPlan), SqlErrors> {
     let is_insert = matches!(write.verb, Verb::Insert(..));
     let mut session = context.session.clone();
+    // The statement reads the present rows of a table that other queries follow.
+    session.settings.set("execution.runtime-mode", "batch").map_err(SqlError::from)?;
     for rows in [Transient::Existing, Transient::Proposed].into_iter().filter(|_| is_insert) {
         add_transient(&mut session, rows, table, &[]);
     }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::ids::unique_id;
+use rainstorm_catalog::Catalog;
 use rainstorm_core::connector::timeline::{Cursor, ManagedScan, Reads};
+use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore};
 use rainstorm_master::context::Context;
@@ -15,8 +17,8 @@ use rainstorm_planner::steps::JobPlan;
 use rainstorm_relation::cursor_of;
 use rainstorm_timeline::{Needed, Opener};
 
-use super::ScriptRun;
-use crate::planning::is_durable;
+use super::{ScriptRun, Scripts};
+use crate::planning::{Planned, is_durable};
 
 /// Begins the name of a cursor whose job takes no checkpoints. No name of a script begins with a slash.
 const WITHOUT_CHECKPOINTS: &str = "/query ";
@@ -24,6 +26,42 @@ const WITHOUT_CHECKPOINTS: &str = "/query ";
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The checkpoints of a stopped job are read in one of this many rounds.
 const STOPPED_ROUNDS: u64 = 12;
+
+impl Scripts {
+    /// Returns a warning for each running job that has a cursor in a table which a script has dropped, or
+    /// whose column it has dropped. The job keeps the definition that it started with.
+    pub(super) fn warnings_about_cursors(&self, planned: &Planned) -> Vec<String> {
+        let Some(before) = planned.shared_catalog() else { return Vec::new() };
+        let mut warnings = Vec::new();
+        for (_, name, _) in planned.catalog_changes() {
+            let old = before.catalog.exact_table(&name).filter(|it| !it.is_materialized_view());
+            let Some(path) = old.and_then(|old| old.options.get("path")) else { continue };
+            for job in self.jobs.unfinished().0 {
+                let Some(graph) = job.graph() else { continue };
+                let scans = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+                let mut scans = scans.filter(|scan| {
+                    scan.options.get("path") == Some(path)
+                        && Cursor::of(&scan.options).is_ok_and(|cursor| cursor.is_some())
+                });
+                let loss = scans.find_map(|scan| loss_of(scan, planned.catalog()));
+                warnings
+                    .extend(loss.map(|it| format!("job {} follows table '{name}', {it}", job.id)));
+            }
+        }
+        warnings
+    }
+}
+
+/// Says what a scan no longer gets under a catalog, if anything.
+fn loss_of(scan: &SourceSpec, catalog: &Catalog) -> Option<String> {
+    let path = scan.options.get("path");
+    let Some(table) = catalog.tables().find(|table| table.options.get("path") == path) else {
+        return Some("and gets no further changes".to_owned());
+    };
+    let is_dropped = |name: &&String| table.columns.iter().all(|column| column.name != **name);
+    let dropped = scan.schema.fields().iter().map(|field| field.name()).find(is_dropped)?;
+    Some(format!("and reads NULL in column '{dropped}' of later rows"))
+}
 
 impl ScriptRun {
     /// Gives a cursor to each scan of a job that needs one. Returns what the job must hold while it runs.

@@ -121,7 +121,8 @@ impl Scripts {
         let Some(Follower { job, remedy }) = self.follower_of(table).await? else { return Ok(()) };
         Err(Error::Invalid(format!(
             "cannot update or delete rows of '{}': {job} follows the table, and can read only \
-             insertions from a table without a PRIMARY KEY; {remedy}",
+             insertions from a table without a PRIMARY KEY, because it needs append-only input or an \
+             earlier release started it; {remedy}",
             table.name
         )))
     }

@@ -89,6 +89,9 @@ impl Scripts {
             let (open, is_resumed) = (transaction.get(), resumed.is_some());
             if Box::pin(self.keep(request, &mut planned, open, is_resumed)).await? {
                 self.writes.remember_insert(request, &planned);
+                for warning in self.warnings_about_cursors(&planned) {
+                    send(events, Event::Warning(warning)).await?;
+                }
                 return Ok(planned);
             }
         }
