@@ -28,6 +28,18 @@ async fn views_are_rebuilt_once_even_if_a_row_has_made_them_fail() {
 }
 
 #[tokio::test]
+async fn the_dependents_of_a_replaced_view_are_rebuilt_with_it() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.sql(VIEWS).await;
+    let create = "CREATE MATERIALIZED VIEW d AS SELECT SUM(q) AS s FROM a;
+        ALTER MATERIALIZED VIEW a AS SELECT k, 10 / n AS q, k + 1 AS next FROM t; FLUSH";
+    cluster.sql(create).await;
+    let script = format!("{STRICT}; UPDATE t SET n = 10 WHERE k = 2; SELECT * FROM d");
+    assert_eq!(cluster.sql(&script).await, ["21"]);
+    assert!(cluster.sql(BUILDS).await.contains(&"d,-2".to_owned()));
+}
+
+#[tokio::test]
 async fn one_script_creates_views_and_updates_their_table() {
     let cluster = Cluster::with_worker(program, "2", &[]).await;
     let script = format!("{STRICT}; {VIEWS}; UPDATE t SET n = 10 WHERE k = 1; SELECT * FROM c");

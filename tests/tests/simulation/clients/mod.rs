@@ -66,9 +66,10 @@ impl Client {
         self.world.fail(&self.name, violation)
     }
 
-    /// Fails the run unless a fault can have caused the error.
+    /// Fails the run unless a fault can have caused the error, or a removal of rows that overtakes a new build.
     fn tolerate(&self, error: &StatementError) {
-        if !self.world.has_faults.load(Relaxed) {
+        let is_overtaken = error.message.contains("rows were removed from one of its tables");
+        if !self.world.has_faults.load(Relaxed) && !is_overtaken {
             self.fail(format_args!("a statement has failed without a fault: {error:?}"));
         }
     }

@@ -60,7 +60,7 @@ pub(super) struct Facts {
 
 impl Facts {
     pub(super) fn inspect(
-        &self,
+        &mut self,
         stored: StoredBuild<'_>,
         newest: Newest<'_>,
         job: Option<&Job>,
@@ -84,13 +84,13 @@ impl Facts {
     /// Returns the cause for a rebuild if a followed view has been rebuilt, or the timeline lacks the
     /// changes of an input.
     fn lost_input(
-        &self,
+        &mut self,
         timeline: &Timeline,
         url: &str,
         view: &TableDefinition,
         tables: &[Arc<TableDefinition>],
     ) -> Option<String> {
-        let moved = self.inputs.as_ref()?.moved(tables, timeline, view.is_sink());
+        let moved = self.inputs.as_mut()?.moved(tables, timeline, view.is_sink());
         let moved = moved.map(|table| format!("'{table}' has been rebuilt"));
         moved.or_else(|| timeline.why_broken(url))
     }

@@ -15,6 +15,8 @@ use rainstorm_timeline::Timeline;
 pub(super) struct Inputs {
     /// Their definitions in the build's job.
     tables: Vec<Arc<TableDefinition>>,
+    /// Their definitions when the build last continued with them. A view may have been replaced.
+    latest: Vec<Arc<TableDefinition>>,
     /// Those whose files it polls. The timeline brings the changes of the others.
     polled: Vec<Arc<TableDefinition>>,
 }
@@ -46,7 +48,7 @@ impl Inputs {
     ) -> Result<Self> {
         let tables = followed(record, catalog)?;
         let polled = tables.iter().filter(|table| !is_ticked || record.may_poll(table, catalog));
-        Ok(Self { polled: polled.cloned().collect(), tables })
+        Ok(Self { polled: polled.cloned().collect(), latest: tables.clone(), tables })
     }
 
     /// Returns the names under which the job of the build reads them.
@@ -70,22 +72,26 @@ impl Inputs {
     /// Returns a table that is now in another directory, unless the build continues with the difference.
     /// A view does that after a replacement, and is rebuilt with its inputs. A sink always continues.
     pub(super) fn moved(
-        &self,
+        &mut self,
         now: &[Arc<TableDefinition>],
         timeline: &Timeline,
         is_sink: bool,
     ) -> Option<&str> {
-        let continues = |then: &Arc<TableDefinition>, now: &TableDefinition| {
-            let (before, after) = (then.options.get("path"), now.options.get("path"));
-            let successor = || timeline.current(before?);
-            let is_rebuilt = now.view_id().is_some() && now.view_id() == then.view_id();
+        let continues = |(index, now): &(usize, &Arc<TableDefinition>)| {
+            let (then, latest) = (&self.tables[*index], &self.latest[*index]);
+            let (before, after) = (latest.options.get("path"), now.options.get("path"));
+            let successor = || timeline.current(then.options.get("path")?);
+            let is_rebuilt = now.view_id().is_some() && now.view_id() == latest.view_id();
             before == after
                 || (is_sink || !is_rebuilt)
                     && !self.polled.iter().any(|polled| Arc::ptr_eq(polled, then))
                     && successor().is_some_and(|it| Some(it.url()) == after.map(String::as_str))
         };
-        let moved = self.tables.iter().zip(now).find(|(then, now)| !continues(then, now));
-        moved.map(|(table, _)| table.name.as_str())
+        let moved = now.iter().enumerate().take(self.tables.len()).find(|it| !continues(it));
+        if moved.is_none() {
+            self.latest.iter_mut().zip(now).for_each(|(latest, now)| latest.clone_from(now));
+        }
+        moved.map(|(index, _)| self.tables[index].name.as_str())
     }
 
     /// Returns a polled table that has changed in a way that the job cannot follow from its `latest`
