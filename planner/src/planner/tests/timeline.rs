@@ -135,7 +135,10 @@ fn a_scan_reads_rows_unless_it_needs_files() {
             "SET 'table.sql-dialect' = 'flink'; SELECT id, LAG(v) OVER (ORDER BY ts) FROM events",
             vec![files],
         ),
-        ("SELECT id FROM keyed /*+ OPTIONS('source.monitor-interval' = '1 s') */", vec![None]),
+        (
+            "SELECT id FROM keyed /*+ OPTIONS('source.monitor-interval' = '1 s') */",
+            vec![Some(Reads::Cursor)],
+        ),
         ("SELECT * FROM sums /*+ OPTIONS('path' = '/copy') */", vec![None]),
         (
             "SELECT window_end FROM TABLE(TUMBLE(
