@@ -69,6 +69,26 @@ class Api:
             yield ((name, json.loads(next(values))) for name in values)
 
 
+def events(
+    api: Api, sql: str, last_id: str | None = None, mark: str = "id"
+) -> Iterator[tuple[str, list[Any]]]:
+    """Yields the id or the position, and the rows, of each event that has one."""
+    headers, name, rows = {"Last-Event-ID": last_id}, None, []
+    with api.request("POST", "streams", json={"sql": sql}, headers=headers, stream=True) as stream:
+        if not stream.ok:
+            raise RuntimeError(f"status {stream.status_code}: {stream.text}")
+        for line in stream.iter_lines(chunk_size=None):
+            field, _, value = line.decode().partition(": ")
+            name = value if field == "event" else name
+            if field == "data" and name == "error":
+                raise RuntimeError(value)
+            if field == "data" and name == "rows":
+                rows = json.loads(value)
+            elif field == mark:
+                yield value, rows
+                rows = []
+
+
 def result(response: requests.Response) -> Any:
     """Returns the body of a request that must have succeeded."""
     if not response.ok:

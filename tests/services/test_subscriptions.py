@@ -7,29 +7,11 @@ from collections import Counter
 from itertools import groupby, islice
 
 import pytest
-from api import Api, refusal, result
+from api import Api, events, refusal, result
 from host import wait_until
 from test_view_history import FRESH
 
 HISTORY = "SET HISTORY = INTERVAL '1' HOUR"
-
-
-def events(api, sql, last_id=None, mark="id"):
-    """Yields the id or the position, and the rows, of each event that has one."""
-    headers, rows = {"Last-Event-ID": last_id}, []
-    with api.request("POST", "streams", json={"sql": sql}, headers=headers, stream=True) as stream:
-        assert stream.ok, stream.text
-        name = None
-        for line in stream.iter_lines(chunk_size=None):
-            field, _, value = line.decode().partition(": ")
-            name = value if field == "event" else name
-            if field == "data" and name == "error":
-                raise RuntimeError(value)
-            if field == "data" and name == "rows":
-                rows = json.loads(value)
-            elif field == mark:
-                yield value, rows
-                rows = []
 
 
 def test_events_resume_by_their_id_after_restarts(rainstorm):
