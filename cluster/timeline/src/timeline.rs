@@ -190,7 +190,7 @@ impl Timeline {
     }
 
     /// Returns whether records are written in version 4, which release 0.3 cannot read. That begins once no
-    /// member runs 0.3, and never ends. Once this returns `true`, every later commit is in that version.
+    /// member runs 0.3, and is permanent: after this has returned `true`, every commit is in that version.
     pub fn uses_version_4(&self) -> bool {
         if !self.uses_version_4.load(Ordering::SeqCst) && !(self.is_upgrading)() {
             self.uses_version_4.store(true, Ordering::SeqCst);
