@@ -132,4 +132,9 @@ async fn a_compaction_waits_until_a_temporal_join_has_read_every_version() {
     let script = "ALTER MATERIALIZED VIEW v RESUME; INSERT INTO paid VALUES (1, '2026-01-02'),
         (1, '2026-01-04'), (1, '2026-01-06'), (1, '2026-01-08'), (1, '2026-01-10'); SELECT * FROM v";
     assert_eq!(cluster.sql(script).await, ["1", "3", "5", "7"]);
+    let query = "SELECT rate FROM paid JOIN rates FOR SYSTEM_TIME AS OF paid.ts r ON paid.k = r.k";
+    for statement in [query, "REFRESH MATERIALIZED VIEW v"] {
+        let said = cluster.attempt(statement).await.stderr;
+        assert!(said.contains("table 'rates' has been compacted"), "{statement}: {said}");
+    }
 }

@@ -105,6 +105,11 @@ impl Files {
         Self { at, ..Self::default() }
     }
 
+    /// Returns whether a compaction has kept only the last version of each key in some of them.
+    pub fn is_compacted_by_key(&self) -> bool {
+        self.list.iter().any(|file| matches!(file.writer, Writer::Base(..)))
+    }
+
     /// Returns the sum of their sizes.
     pub fn bytes(&self) -> u64 {
         self.list.iter().map(|file| file.bytes).sum()

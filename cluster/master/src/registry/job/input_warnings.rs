@@ -39,7 +39,8 @@ impl Job {
     }
 
     /// Logs a warning about the input and keeps it for the job's clients, unless it is known.
-    pub(crate) fn warn(&self, warning: String) {
+    #[doc(hidden)]
+    pub fn warn(&self, warning: String) {
         let warnings = &mut self.status().warnings;
         if !warnings.contains(&warning) {
             tracing::warn!(target: EVENTS, job_id = %self.id, "{warning}");

@@ -54,8 +54,15 @@ impl ScriptRun {
         for warning in &plan.warnings {
             send(events, Event::Warning(warning.clone())).await?;
         }
+        let mut lost_versions = Vec::new();
+        if !is_restored {
+            lost_versions = self.scripts.warnings_about_versions(&plan.graph).boxed().await?;
+        }
         let (rows, results) = mpsc::channel(QUEUED_ROWS);
         let job = self.start(number, &plan, plan.query.is_some().then_some(rows)).await?;
+        for warning in lost_versions {
+            job.warn(warning);
+        }
         let job = CancelledWithScript(job);
         let job_id = job.0.id.as_str().to_owned();
         let restored = if is_durable(&plan) { number } else { 0 };

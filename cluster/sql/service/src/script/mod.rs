@@ -12,7 +12,7 @@
 //! - [`write`], [`mutable`]: change rows without a job, and protect readers from such changes
 //! - [`transaction`]: keeps such changes until COMMIT
 //! - [`split`]: runs a script statement by statement if its transactions change definitions
-//! - [`notices`]: tells a client what its job warns of and waits for
+//! - [`notices`], [`versions`]: tell a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
 //! - [`subscribe`]: the subscribers of tables and views
@@ -57,6 +57,7 @@ pub(crate) mod stop;
 mod subscribe;
 mod tables;
 pub(crate) mod transaction;
+mod versions;
 pub(crate) mod views;
 pub(crate) mod write;
 
