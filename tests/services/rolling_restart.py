@@ -164,6 +164,12 @@ def restart(rainstorm: Rainstorm, name: str) -> None:
     print(f"{name} runs the new program")
 
 
+def has_new_formats(rainstorm: Rainstorm) -> bool:
+    """Only the newest form of the timeline can commit a definition together with rows."""
+    script = "BEGIN; CREATE TABLE upgraded (n INT); INSERT INTO upgraded VALUES (1); COMMIT"
+    return rainstorm.attempt("sql", "-c", script).returncode == 0
+
+
 def upgrade(rainstorm: Rainstorm, postgres: Postgres, new: Path) -> None:
     ports, has_ended = free_ports(len(MASTERS)), Event()
     rainstorm.own_flags = {
@@ -188,8 +194,9 @@ def upgrade(rainstorm: Rainstorm, postgres: Postgres, new: Path) -> None:
             leader = rainstorm.leader()
             for name in [*WORKERS, *sorted(MASTERS, key=lambda it: it == leader)]:
                 restart(rainstorm, name)
-            # The formats change once every node runs the new program. Data flows meanwhile.
-            time.sleep(5)
+            wait_until("the new formats are in use", lambda: has_new_formats(rainstorm))
+            seen = read_view(ports)[0]
+            wait_until("rows flow in the new formats", lambda: read_view(ports)[0] > seen)
         finally:
             has_ended.set()
     count = fed.result()
