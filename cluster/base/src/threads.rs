@@ -2,12 +2,15 @@
 
 use std::hint::black_box;
 use std::pin::pin;
+use std::sync::{Mutex, mpsc};
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::environment;
+use crate::sync::lock;
 
 /// The stack size for threads that plan queries or walk plans, which are deep recursive trees. Only
 /// the used part of a stack takes memory.
@@ -67,18 +70,49 @@ pub fn spawn_unbounded(
     thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(work)).map(drop)
 }
 
-/// Runs synchronous work on a new thread with a stack of [`PLAN_STACK_BYTES`]. The work may call
-/// [`block_on`].
+type Work = Box<dyn FnOnce() + Send>;
+
+/// The planning threads that wait for work, the most recently used one last.
+static IDLE: Mutex<Vec<mpsc::Sender<Work>>> = Mutex::new(Vec::new());
+const IDLE_MAX: usize = 4;
+/// A thread ends after longer work, which may have touched much of its stack.
+const SHORT_WORK: Duration = Duration::from_millis(50);
+
+/// Runs synchronous work on a thread with a stack of [`PLAN_STACK_BYTES`], which it has to itself. The work
+/// may call [`block_on`].
 ///
 /// # Errors
 /// If the thread cannot be started.
 #[doc(hidden)]
-pub fn spawn_with_deep_stack(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+pub fn run_with_deep_stack(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let mut work: Work = Box::new(work);
     if let Some(simulation) = environment::current() {
-        simulation.start_thread(PLAN_STACK_BYTES, Box::new(work));
+        simulation.start_thread(PLAN_STACK_BYTES, work);
         return Ok(());
     }
-    thread::Builder::new().name(name.to_owned()).stack_size(PLAN_STACK_BYTES).spawn(work).map(drop)
+    let idle = lock(&IDLE).pop();
+    if let Some(idle) = idle {
+        let Err(mpsc::SendError(unsent)) = idle.send(work) else { return Ok(()) };
+        work = unsent;
+    }
+    let thread = thread::Builder::new().name("planning".to_owned()).stack_size(PLAN_STACK_BYTES);
+    thread.spawn(move || work_while_short(work)).map(drop)
+}
+
+fn work_while_short(first: Work) {
+    let ((sender, receiver), mut next) = (mpsc::channel(), Some(first));
+    while let Some(work) = next {
+        let started = Instant::now();
+        work();
+        {
+            let mut idle = lock(&IDLE);
+            if started.elapsed() > SHORT_WORK || idle.len() >= IDLE_MAX {
+                return;
+            }
+            idle.push(sender.clone());
+        }
+        next = receiver.recv().ok();
+    }
 }
 
 /// Blocks the current thread, which must not be one of `runtime`, until a future is ready.

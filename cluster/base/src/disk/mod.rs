@@ -7,6 +7,7 @@ mod real;
 
 use std::fmt::Debug;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -22,6 +23,12 @@ pub struct Space {
     pub total_bytes: u64,
 }
 
+/// An extension of a request for a range of a file in SDFS. It says that the range has a checksum of its
+/// own, which the reader verifies. SDFS may then read that range alone, and not the chunks around it.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct VerifiedByReader;
+
 /// A shared disk.
 pub type DiskRef = Arc<dyn Disk>;
 
@@ -36,6 +43,12 @@ pub trait Disk: Debug + Send + Sync {
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
     /// Reads a whole file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+    /// Reads a range of a file, which must have all of it.
+    #[doc(hidden)]
+    fn read_range(&self, path: &Path, range: Range<usize>) -> io::Result<Vec<u8>> {
+        let bytes = self.read(path)?;
+        bytes.get(range).map(<[u8]>::to_vec).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
     /// Returns the length of a file in bytes. The value for a directory is unspecified.
     fn length(&self, path: &Path) -> io::Result<u64>;
     /// Renames a file or directory, replacing the target.

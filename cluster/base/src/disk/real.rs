@@ -1,7 +1,8 @@
 //! The [`Disk`] implementation over the local file system.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Seek as _, SeekFrom, Write};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -57,6 +58,12 @@ impl Disk for RealDisk {
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         fs::read(path)
+    }
+
+    fn read_range(&self, path: &Path, range: Range<usize>) -> io::Result<Vec<u8>> {
+        let (mut file, mut bytes) = (File::open(path)?, vec![0; range.len()]);
+        file.seek(SeekFrom::Start(range.start as u64))?;
+        file.read_exact(&mut bytes).map(|()| bytes)
     }
 
     fn length(&self, path: &Path) -> io::Result<u64> {

@@ -1,5 +1,6 @@
 //! The chunk layer of one node.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -179,6 +180,19 @@ impl Chunks {
     /// `Corrupt` if no node has an intact replica, or `Remote` if an unreachable node may have one.
     pub async fn get(&self, id: ChunkId) -> Result<Bytes> {
         self.replicas().cached(id, Box::pin(self.fetch(id))).await
+    }
+
+    /// Returns a part of a chunk for a reader that verifies it. If this node has the chunk, only that
+    /// part is read.
+    pub(crate) async fn get_unverified(&self, id: ChunkId, part: Range<usize>) -> Result<Bytes> {
+        if self.local().holds(&id) {
+            let own = part.clone();
+            let read = self.local().blocking(move |store| store.read_unverified(&id, own));
+            if let Ok(bytes) = read.await {
+                return Ok(bytes);
+            }
+        }
+        Ok(self.get(id).await?.slice(part))
     }
 
     /// Reads a chunk from the nodes of the layout. If that fails, the layout may be stale, so it

@@ -1,10 +1,11 @@
 //! Chunks on the local disk: immutable files named by their BLAKE3 hash.
 //!
 //! `chunks/ab/cdef…` holds the chunk with the hash `abcdef…`: a 16-byte header, then the content.
-//! Every read verifies the content against the name.
+//! Every read of a whole chunk verifies the content against the name.
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock};
@@ -140,6 +141,16 @@ impl ChunkStore {
             tracing::warn!(what, reason, "a chunk is damaged and will be repaired");
         }
         read
+    }
+
+    /// Reads a part of a chunk without verifying it.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn read_unverified(&self, id: &ChunkId, part: Range<usize>) -> Result<Bytes> {
+        let range = HEADER_BYTES + part.start..HEADER_BYTES + part.end;
+        let bytes = self.disk.read_range(&self.path(id), range);
+        bytes.map(Bytes::from).map_err(FsError::io(format!("read chunk {id}")))
     }
 
     /// Removes those of `chunks` whose `touched` is unchanged, and returns their number.

@@ -13,11 +13,13 @@ use object_store::{
     MultipartUpload, ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
     PutResult, RenameOptions, RenameTargetMode, Result, UploadPart,
 };
+use rainstorm_base::disk::VerifiedByReader;
 
 use super::attributes;
 use crate::config::FileInfo;
 use crate::error::FsError;
 use crate::fs::Sdfs;
+use crate::fs::read::Verifier;
 use crate::fs::upload::{PutTarget, Upload};
 use crate::metadata::command::{Condition, RequestId};
 use crate::metadata::map::DirectoryListing;
@@ -89,8 +91,15 @@ impl ObjectStore for SdfsStore {
             return Err(Error::NotSupported { source });
         }
         let head = options.head;
-        self.fs.catch_up().await?;
-        let reading = self.fs.read(location.as_ref(), |info| {
+        let verifier = match options.extensions.get::<VerifiedByReader>() {
+            Some(_) => Verifier::Reader,
+            None => Verifier::Sdfs,
+        };
+        // The bytes of a version never change, so such a reader needs no confirmation of the lead.
+        if verifier == Verifier::Sdfs || options.if_match.is_none() {
+            self.fs.catch_up().await?;
+        }
+        let reading = self.fs.read(location.as_ref(), verifier, |info| {
             options.check_preconditions(&meta(info)?)?;
             match &options.range {
                 None => Ok(0..info.size),

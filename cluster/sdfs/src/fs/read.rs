@@ -27,6 +27,15 @@ pub(crate) struct Reading {
     pub(crate) bytes: BoxStream<'static, Result<Bytes>>,
 }
 
+/// Who verifies the bytes of a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verifier {
+    /// SDFS does, for which it reads whole chunks.
+    Sdfs,
+    /// The reader does. After a mismatch it lets SDFS verify the range, which also repairs the chunk.
+    Reader,
+}
+
 /// The chunks of a byte range, for a client that fetches them from their owners.
 pub(crate) struct Lent {
     /// The file offset of the first chunk.
@@ -60,12 +69,13 @@ impl Sdfs {
     pub(crate) fn read<E: From<FsError>>(
         &self,
         path: &str,
+        verifier: Verifier,
         choose: impl FnOnce(&FileInfo) -> Result<Range<u64>, E>,
     ) -> Result<Reading, E> {
         let (record, pins) = self.table().get(path)?;
         let info = FileInfo::from((path.into(), Arc::clone(&record)));
         let range = choose(&info)?;
-        let bytes = stream::once(self.clone().stream(record, range.clone(), pins));
+        let bytes = stream::once(self.clone().stream(record, range.clone(), pins, verifier));
         Ok(Reading { info, range, bytes: bytes.try_flatten().boxed() })
     }
 
@@ -74,6 +84,7 @@ impl Sdfs {
         record: Arc<Record>,
         range: Range<u64>,
         pins: Pins,
+        verifier: Verifier,
     ) -> Result<BoxStream<'static, Result<Bytes>>> {
         let parts = cut(&self.chunks().resolve(&record.chunks).await?, &range);
         let pins = Arc::new(pins);
@@ -81,6 +92,9 @@ impl Sdfs {
             let (fs, pins) = (self.clone(), Arc::clone(&pins));
             async move {
                 let chunks = fs.chunks().clone();
+                if verifier == Verifier::Reader {
+                    return chunks.get_unverified(id, part).await.inspect(|_| drop(pins));
+                }
                 let threads = chunks.replicas().threads.clone();
                 let bytes = threads.in_background(async move { chunks.get(id).await }).await?;
                 // The chunks stay pinned until the whole range is read.

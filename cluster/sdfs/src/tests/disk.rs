@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use futures::future::try_join_all;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
-use rainstorm_base::disk::Space;
+use object_store::{Error, GetOptions, ObjectStore as _, ObjectStoreExt as _};
+use rainstorm_base::disk::{Space, VerifiedByReader};
 
 use super::model::{self as model_tests, content, serve};
 use crate::config::Config;
@@ -128,6 +128,21 @@ async fn readers_of_one_cold_chunk_read_it_once() {
     let (read, ()) = futures::join!(reads, async { disk.resume() });
     assert_eq!(read.unwrap(), ["rain"; 8]);
     assert_eq!(disk.count(Call::Read) - before, 1);
+}
+
+#[tokio::test]
+async fn a_reader_that_verifies_a_range_reads_no_whole_chunk() {
+    let disk = SimulatedDisk::default();
+    let fs = Sdfs::open(config(&disk)).await.unwrap();
+    let (store, path) = (SdfsStore::new(fs.clone()), Path::from("a"));
+    let bytes: Bytes = (0..100_000_u32).map(|number| (number % 251) as u8).collect();
+    store.put(&path, bytes.clone().into()).await.unwrap();
+    let misses = fs.chunks().replicas().cache_stats().misses;
+    let mut options = GetOptions { range: Some((500..600).into()), ..GetOptions::default() };
+    options.extensions.insert(VerifiedByReader);
+    let part = store.get_opts(&path, options).await.unwrap().bytes().await.unwrap();
+    assert_eq!(part, bytes.slice(500..600));
+    assert_eq!(fs.chunks().replicas().cache_stats().misses, misses);
 }
 
 #[tokio::test]
