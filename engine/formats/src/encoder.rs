@@ -47,6 +47,17 @@ enum Kind {
 }
 
 impl Encoder {
+    /// Creates the encoder of a Parquet file that is read only once, and so is neither compressed nor indexed.
+    #[doc(hidden)]
+    pub fn plain_parquet(schema: &SchemaRef) -> Result<Self> {
+        const PLAIN_GROUP_BYTES: usize = 8 << 20;
+        let properties = WriterProperties::builder()
+            .set_dictionary_enabled(false)
+            .set_statistics_enabled(EnabledStatistics::None)
+            .set_max_row_group_bytes(Some(PLAIN_GROUP_BYTES));
+        parquet(schema, properties).map(Self)
+    }
+
     /// Starts a file for rows of `schema`.
     pub fn new(
         format: Format,

@@ -5,6 +5,7 @@
 //! - `rows`: compares rows in bounded memory
 //! - `stored`: a relation's files, and how changes get into them
 //! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
+//! - `index`: reads those rows in the order of a key or an index
 //! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
 //! - `following`, `updates`: read the leader's replies
@@ -17,6 +18,7 @@ mod client;
 mod connector;
 mod cursor;
 mod following;
+pub mod index;
 mod part;
 mod replaced;
 mod rows;

@@ -87,6 +87,11 @@ impl StoredFile {
         Self { name: entry.name.to_owned(), rows, bytes, commits, writer }
     }
 
+    /// Returns a text that no file with other rows has in its relation.
+    pub(crate) fn identity(&self) -> String {
+        format!("{} {} {} {}", self.name, self.bytes, self.commits.0, self.commits.1)
+    }
+
     /// Returns its number of rows, or an estimate that is 0 only for an empty file.
     pub(crate) fn rows_or_bytes(&self) -> u64 {
         self.rows.unwrap_or(self.bytes)

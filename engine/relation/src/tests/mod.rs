@@ -1,6 +1,7 @@
 //! Tests of managed relations in a store in memory.
 
 mod commits;
+mod indexes;
 mod model;
 mod parts;
 mod scans;

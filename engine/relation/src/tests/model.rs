@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use super::{id, last};
+use crate::index::{Indexes, KeyRange};
 use crate::{Difference, RowSource as _};
 
 /// The values of `k`, `p` and `v`. A `k` of 0 stands for NULL.
@@ -175,10 +176,33 @@ impl Test {
         assert_eq!(sums(&rows), sums(&texts(&self.rows)));
     }
 
+    /// Reads each column in both directions, from stored runs and from runs in memory.
+    async fn check_indexes(&self, snapshot: &Snapshot, least: u8) {
+        let context = &self.relation.context;
+        let all = [Indexes::with_sizes(context, indexes::TINY_RUNS), Indexes::new(context)];
+        for (column, is_descending, indexes) in
+            [(0, true, &all[0]), (2, false, &all[0]), (2, true, &all[1])]
+        {
+            let ranges = vec![indexes::from(least.into()), KeyRange::default().then_null()];
+            let found =
+                indexes::read(indexes, snapshot, (&[column], ranges), is_descending, 999).await;
+            let mut values: Vec<_> = found.iter().map(|row| row.split('|').nth(column)).collect();
+            if is_descending {
+                values.reverse();
+            }
+            assert!(values.is_sorted(), "{found:?}");
+            let is_wanted =
+                |row: &Row| if column == 0 { row.0 == 0 || row.0 >= least } else { row.2 >= least };
+            let wanted: Vec<_> = self.rows.iter().copied().filter(is_wanted).collect();
+            assert_eq!(sorted(found), texts(&wanted));
+        }
+    }
+
     async fn check(&self, number: u8) {
         let (relation, snapshot) = (&self.relation, self.relation.snapshot().await);
         assert_eq!(sorted(relation.read(&snapshot, COLUMNS).await), texts(&self.rows));
         assert_eq!(relation.read(&snapshot, "").await.len(), self.rows.len());
+        Box::pin(self.check_indexes(&snapshot, number % 3)).await;
 
         let (mut spec, table) = (relation.spec("v INT"), &relation.definition.schema);
         let (column, least) = (["k", "v"][usize::from(number % 2)], 1 + number % 3);

@@ -1,0 +1,85 @@
+//! The runs and the blocks that a node keeps in memory.
+
+use std::sync::{Arc, Mutex, Weak};
+
+use lru::LruCache;
+use rainstorm_base::sync::lock;
+use rainstorm_core::memory::{MemoryBudget, Reservation};
+
+use super::layout::Name;
+use super::run::Run;
+use crate::Change;
+
+pub(super) const MEMORY_HOLDER: &str = "the cache of indexes";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum CacheKey {
+    /// The run of a file, by the names of the layout and of the file.
+    File(Name, Name),
+    /// The run of a change, by the name of the layout and the address of the change.
+    Change(Name, usize),
+    /// A block, by the name of its run and its offset.
+    Block(Name, u64),
+}
+
+#[derive(Debug)]
+struct Cached {
+    /// A block is kept as a run in memory.
+    run: Run,
+    /// Keeps another change from getting the address.
+    change: Option<Weak<Change>>,
+    _memory: Reservation,
+}
+
+/// Drops the least recently used entries to stay within a budget.
+#[derive(Debug)]
+pub(super) struct Cache {
+    entries: Mutex<LruCache<CacheKey, Cached>>,
+    budget: Arc<MemoryBudget>,
+}
+
+impl Cache {
+    pub(super) fn new(limit_bytes: usize) -> Self {
+        let budget = Arc::new(MemoryBudget::in_process(limit_bytes));
+        Self { entries: Mutex::new(LruCache::unbounded()), budget }
+    }
+
+    pub(super) fn get(&self, key: &CacheKey) -> Option<Run> {
+        lock(&self.entries).get(key).map(|cached| cached.run.clone())
+    }
+
+    /// Keeps a run, unless there is no memory for it.
+    pub(super) fn put(&self, key: CacheKey, run: Run, change: Option<&Arc<Change>>) {
+        let (mut entries, bytes) = (lock(&self.entries), run.memory_bytes());
+        while bytes <= self.budget.limit_bytes() {
+            if let Ok(memory) = self.budget.hold(MEMORY_HOLDER, bytes) {
+                let change = change.map(Arc::downgrade);
+                entries.put(key, Cached { run, change, _memory: memory });
+                return;
+            }
+            if entries.pop_lru().is_none() {
+                return;
+            }
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        lock(&self.entries).len()
+    }
+
+    pub(super) fn remove(&self, key: &CacheKey) {
+        lock(&self.entries).pop(key);
+    }
+
+    /// Drops the runs of the changes that no snapshot has any more.
+    pub(super) fn drop_flushed(&self) {
+        let mut entries = lock(&self.entries);
+        let is_gone =
+            |cached: &Cached| cached.change.as_ref().is_some_and(|it| it.strong_count() == 0);
+        let gone = entries.iter().filter(|(_, cached)| is_gone(cached)).map(|(key, _)| *key);
+        for key in gone.collect::<Vec<_>>() {
+            entries.pop(&key);
+        }
+    }
+}

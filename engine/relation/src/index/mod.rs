@@ -1,0 +1,255 @@
+//! Reads the rows of a snapshot in the order of its key or of an index. `docs/internals/indexes.md` has the
+//! design.
+//!
+//! Each file and each change of a relation has one *run* in each index. A run follows from its file, so it
+//! can be deleted at any time, and any node can build it again.
+//!
+//! - `key`, `layout`: the order and the columns of entries
+//! - `block`, `run`: sorted entries, in memory and stored
+//! - `cache`: keeps those in memory
+//! - `build`: finds or builds the runs of a snapshot
+//! - `merge`, `reader`: read them
+
+mod block;
+mod build;
+mod cache;
+mod key;
+mod layout;
+mod merge;
+mod reader;
+mod run;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::ObjectStore;
+use object_store::path::Path;
+use rainstorm_base::sync::lock;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::memory::ProcessBudget;
+use rainstorm_core::{Error, Result};
+
+use self::build::Build;
+use self::cache::{Cache, CacheKey};
+pub use self::key::{KeyRange, encode};
+use self::layout::{Kind, Layout, name_of};
+use self::merge::Runs;
+pub use self::reader::IndexReader;
+use crate::Snapshot;
+
+/// Has a directory for each relation, with the files `FILE-LAYOUT.run`.
+const DIRECTORY: &str = "sdfs:///catalog/_timeline/indexes";
+/// The cache gets the memory limit divided by this, and a section a quarter of that.
+const MEMORY_DIVISOR: usize = 8;
+const CACHE_BYTES_MAX: usize = 1 << 30;
+const SECTION_BYTES_MAX: usize = 64 << 20;
+/// A reader waits for the runs of up to this many bytes of files.
+const AWAITED_BYTES: u64 = 32 << 20;
+
+/// The sizes of runs. Tests lower them.
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_field_names, reason = "each name has its unit")]
+pub(crate) struct Sizes {
+    /// The values in a block.
+    pub(crate) block_bytes: usize,
+    /// The memory for the entries that are sorted at once.
+    pub(crate) section_bytes: usize,
+    /// A run with fewer bytes of values stays in memory.
+    pub(crate) stored_bytes: usize,
+    pub(crate) cache_bytes: usize,
+}
+
+/// The indexes that one node reads.
+pub struct Indexes {
+    context: ConnectorContext,
+    sizes: Sizes,
+    cache: Cache,
+    builds: Mutex<HashMap<CacheKey, Build>>,
+    /// The columns of the indexes that have been read or created, by the URLs of their relations.
+    used: Mutex<BTreeMap<String, Used>>,
+}
+
+/// The layouts of the indexes of one definition, by their columns.
+struct Used {
+    relation: Arc<Definition>,
+    layouts: BTreeMap<Vec<usize>, Arc<Layout>>,
+}
+
+impl std::fmt::Debug for Indexes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Indexes")
+    }
+}
+
+impl Indexes {
+    /// Creates the indexes of a node, with a share of its memory limit.
+    pub fn new(context: &ConnectorContext) -> Arc<Self> {
+        let share = ProcessBudget::global().limit_bytes() / MEMORY_DIVISOR;
+        let sizes = Sizes {
+            block_bytes: 32 << 10,
+            section_bytes: (share / 4).min(SECTION_BYTES_MAX),
+            stored_bytes: 1 << 20,
+            cache_bytes: share.min(CACHE_BYTES_MAX),
+        };
+        Self::with_sizes(context, sizes)
+    }
+
+    pub(crate) fn with_sizes(context: &ConnectorContext, sizes: Sizes) -> Arc<Self> {
+        let (builds, used) = Default::default();
+        let (context, cache) = (context.clone(), Cache::new(sizes.cache_bytes));
+        Arc::new(Self { context, sizes, cache, builds, used })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn cached_entries(&self) -> usize {
+        self.cache.len()
+    }
+
+    /// Starts to read the rows in ascending, disjoint ranges of an index. `columns` are those of the
+    /// snapshot's relation. Rows with equal values are in the order of the relation's key.
+    ///
+    /// # Errors
+    /// If a run is missing and cannot be built soon. The snapshot can still be scanned.
+    pub async fn read(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        columns: &[usize],
+        mut ranges: Vec<KeyRange>,
+        is_descending: bool,
+    ) -> Result<IndexReader> {
+        let index = self.open(snapshot, columns, AWAITED_BYTES).await?;
+        let mut primary = None;
+        if index.layout.kind == Kind::Secondary {
+            primary = Some(self.open(snapshot, &snapshot.relation.key, AWAITED_BYTES).await?);
+        }
+        ranges.retain(|range| !range.is_empty());
+        let schema = Arc::clone(&snapshot.relation.schema);
+        Ok(IndexReader { index, primary, ranges, is_descending, schema })
+    }
+
+    async fn open(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        columns: &[usize],
+        awaited_bytes: u64,
+    ) -> Result<Runs> {
+        let layout = self.layout(&snapshot.relation, columns)?;
+        let list = self.runs(snapshot, &layout, awaited_bytes).await?;
+        Ok(Runs { indexes: Arc::clone(self), layout, list })
+    }
+
+    /// Returns the layout of an index, and notes its use.
+    fn layout(&self, relation: &Arc<Definition>, columns: &[usize]) -> Result<Arc<Layout>> {
+        let mut all = lock(&self.used);
+        let known = all.get(relation.url()).filter(|used| used.relation == *relation);
+        if let Some(layout) = known.and_then(|used| used.layouts.get(columns)) {
+            return Ok(Arc::clone(layout));
+        }
+        let mut layouts = known.map(|used| used.layouts.clone()).unwrap_or_default();
+        let layout = Layout::new(relation, columns)?;
+        layouts.insert(columns.to_vec(), Arc::clone(&layout));
+        all.insert(relation.url().to_owned(), Used { relation: Arc::clone(relation), layouts });
+        Ok(layout)
+    }
+
+    /// Returns the columns of a relation's indexes that have been read or built.
+    pub fn in_use(&self, relation: &Arc<Definition>) -> Vec<Vec<usize>> {
+        let all = lock(&self.used);
+        let used = all.get(relation.url()).filter(|used| used.relation == *relation);
+        used.map(|used| used.layouts.keys().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Stores the runs that the large files of a snapshot lack in an index.
+    ///
+    /// # Errors
+    /// `Storage`, `ProcessMemory`.
+    pub async fn build(self: &Arc<Self>, snapshot: &Snapshot, columns: &[usize]) -> Result<()> {
+        let large = snapshot.files.list.iter().filter(|file| !self.is_small(file));
+        let files = snapshot.files.with(large.cloned().collect());
+        self.open(&Snapshot::of_files(&snapshot.relation, files), columns, u64::MAX).await.map(drop)
+    }
+
+    /// Deletes the stored runs of the files that a snapshot lacks. With `indexes`, it also deletes those of
+    /// all other indexes but the key.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn sweep(&self, snapshot: &Snapshot, indexes: Option<&[Vec<usize>]>) -> Result<()> {
+        self.cache.drop_flushed();
+        let relation = &snapshot.relation;
+        let name =
+            |file: &crate::stored::StoredFile| format!("{:032x}", name_of(&[&file.identity()]));
+        let files: BTreeSet<_> = snapshot.files.list.iter().map(name).collect();
+        let layouts: Option<BTreeSet<_>> = indexes.map(|indexes| {
+            let all = indexes.iter().chain([&relation.key]);
+            let all = all.filter_map(|columns| Layout::new(relation, columns).ok());
+            all.map(|layout| format!("{:032x}.run", layout.name)).collect()
+        });
+        if let (Some(indexes), Some(used)) = (indexes, lock(&self.used).get_mut(relation.url())) {
+            used.layouts.retain(|columns, _| indexes.contains(columns) || *columns == relation.key);
+        }
+        let is_kept = |name: &str| {
+            name.split_once('-').is_some_and(|(file, layout)| {
+                files.contains(file) && layouts.as_ref().is_none_or(|kept| kept.contains(layout))
+            })
+        };
+        self.delete(relation.url(), is_kept).await
+    }
+
+    /// Deletes all runs of a relation.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn remove(&self, url: &str) -> Result<()> {
+        lock(&self.used).remove(url);
+        self.delete(url, |_| false).await
+    }
+
+    /// Returns the last parts of the URLs of the relations that have stored runs.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn stored_relations(&self) -> Result<Vec<String>> {
+        let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
+        let listed = store.list_with_delimiter(Some(&directory)).await.map_err(sweep_failed)?;
+        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    async fn delete(&self, url: &str, is_kept: impl Fn(&str) -> bool) -> Result<()> {
+        let (store, directory) = self.directory_of(url)?;
+        let listed = store.list(Some(&directory)).map_ok(|file| file.location);
+        let mut paths: Vec<_> = listed.try_collect().await.map_err(sweep_failed)?;
+        paths.retain(|path| !path.filename().is_some_and(&is_kept));
+        let mut deleted = store.delete_stream(stream::iter(paths).map(Ok).boxed());
+        while let Some(deleted) = deleted.next().await {
+            match deleted {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(sweep_failed(error)),
+            }
+        }
+        Ok(())
+    }
+
+    fn directory_of(&self, url: &str) -> Result<(Arc<dyn ObjectStore>, Path)> {
+        let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
+        Ok((store, directory.join(url.rsplit('/').next().unwrap_or(url))))
+    }
+
+    fn path_of(
+        &self,
+        relation: &Definition,
+        key: CacheKey,
+    ) -> Result<(Arc<dyn ObjectStore>, Path)> {
+        let CacheKey::File(layout, file) = key else {
+            return Err(Error::Internal("only the run of a file is stored".to_owned()));
+        };
+        let (store, directory) = self.directory_of(relation.url())?;
+        Ok((store, directory.join(format!("{file:032x}-{layout:032x}.run"))))
+    }
+}
+
+fn sweep_failed(error: object_store::Error) -> Error {
+    Error::storage("delete the files of an index", error)
+}

@@ -1,0 +1,65 @@
+//! Reads the rows of a snapshot in the order of an index.
+
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::{concat_batches, take_record_batch};
+use arrow::datatypes::SchemaRef;
+use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+
+use super::key::{KeyRange, encode};
+use super::merge::Runs;
+use crate::rows::columns::{conform, failed};
+
+/// The most rows that are fetched by their keys at a time.
+const FETCHED_ROWS: usize = 512;
+
+/// The rows in some ranges of an index.
+#[derive(Debug)]
+pub struct IndexReader {
+    pub(super) index: Runs,
+    /// The runs of the key, if the index has only the keys of its rows.
+    pub(super) primary: Option<Runs>,
+    /// What is left to read, in ascending order.
+    pub(super) ranges: Vec<KeyRange>,
+    pub(super) is_descending: bool,
+    pub(super) schema: SchemaRef,
+}
+
+impl IndexReader {
+    /// Returns the next rows, or `None` at the end. They may be more or fewer than `wanted`, or none.
+    ///
+    /// # Errors
+    /// `Storage`, also if a run has been deleted. The relation's files can still be scanned.
+    pub async fn next(&mut self, wanted: usize) -> Result<Option<RecordBatch>> {
+        if self.ranges.is_empty() {
+            return Ok(None);
+        }
+        let wanted = wanted.min(self.primary.as_ref().map_or(TARGET_BATCH_ROWS, |_| FETCHED_ROWS));
+        let mut rows = self.index.step(&mut self.ranges, self.is_descending, wanted).await?;
+        if let Some(primary) = &self.primary {
+            rows = Box::pin(current_rows(&rows, primary)).await?;
+        }
+        conform(&rows, &self.schema).map(Some)
+    }
+}
+
+/// Fetches the row of each entry of a secondary index, unless the row has other values by now.
+async fn current_rows(entries: &RecordBatch, primary: &Runs) -> Result<RecordBatch> {
+    let schema = &primary.layout.schema;
+    let key = schema.project(&(0..primary.layout.sorted).collect::<Vec<_>>()).map_err(failed)?;
+    let mut ranges = KeyRange::of_values(conform(entries, &Arc::new(key))?.columns())?;
+    let mut batches = Vec::new();
+    while !ranges.is_empty() {
+        batches.push(primary.step(&mut ranges, false, usize::MAX).await?);
+    }
+    let rows = concat_batches(schema, &batches).map_err(failed)?;
+    let current = encode(conform(&rows, entries.schema_ref())?.columns())?;
+    let current: hashbrown::HashMap<_, _> =
+        current.iter().map(|key| key.data()).zip(0_u32..).collect();
+    let wanted = encode(entries.columns())?;
+    let order: UInt32Array =
+        wanted.iter().filter_map(|key| current.get(key.data()).copied()).collect();
+    take_record_batch(&rows, &order).map_err(failed)
+}

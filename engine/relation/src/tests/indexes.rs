@@ -1,0 +1,106 @@
+//! Tests of stored runs. The model test compares their rows.
+
+use std::ops::Bound;
+
+use arrow::array::Int32Array;
+use object_store::ObjectStoreExt as _;
+
+use super::*;
+use crate::index::{Indexes, KeyRange, Sizes, encode};
+
+/// Stores every run, with one or two entries in a block and a few in a section.
+pub(super) const TINY_RUNS: Sizes =
+    Sizes { block_bytes: 40, section_bytes: 2000, stored_bytes: 0, cache_bytes: 1 << 20 };
+
+/// Returns the range of the integers from `least` on.
+pub(super) fn from(least: i32) -> KeyRange {
+    let least = encode(&[Arc::new(Int32Array::from(vec![least]))]).unwrap();
+    KeyRange::default().then_between(Bound::Included(least.row(0).data()), Bound::Unbounded)
+}
+
+/// Reads up to `limit` rows in steps of two.
+pub(super) async fn read(
+    indexes: &Arc<Indexes>,
+    snapshot: &Snapshot,
+    (columns, ranges): (&[usize], Vec<KeyRange>),
+    is_descending: bool,
+    limit: usize,
+) -> Vec<String> {
+    let mut reader = indexes.read(snapshot, columns, ranges, is_descending).await.unwrap();
+    let mut rows = Vec::new();
+    while rows.len() < limit
+        && let Some(batch) = reader.next(2).await.unwrap()
+    {
+        rows.extend(rows_as_text(&batch));
+    }
+    rows.truncate(limit);
+    rows
+}
+
+async fn numbered(count: i32) -> Relation {
+    let mut relation = Relation::new(Layout { has_key: true, ..Layout::default() });
+    let rows: Vec<_> = (0..count).map(|number| format!("{number}|a|{}", number % 7)).collect();
+    let parts = vec![Part::Rows(batch(&relation.definition.schema, &rows))];
+    relation.changes.push(Arc::new(Change { at: Timestamp(1), parts, ..Change::default() }));
+    relation.flush().await;
+    relation
+}
+
+async fn runs_of(relation: &Relation) -> (Arc<dyn ObjectStore>, Vec<object_store::ObjectMeta>) {
+    let (store, path) = relation.context.storage.resolve("sdfs:///catalog").unwrap();
+    let runs = store.list(Some(&path)).try_collect().await.unwrap();
+    (store, runs)
+}
+
+#[tokio::test]
+async fn a_cold_search_reads_as_many_blocks_of_a_large_table_as_of_a_small_one() {
+    let sizes =
+        Sizes { block_bytes: 1000, section_bytes: 100_000, cache_bytes: 64 << 20, ..TINY_RUNS };
+    let mut counts = Vec::new();
+    for count in [9_000, 60_000] {
+        let relation = numbered(count).await;
+        let snapshot = relation.snapshot().await;
+        Indexes::with_sizes(&relation.context, sizes).build(&snapshot, &[0, 1]).await.unwrap();
+        let cold = Indexes::with_sizes(&relation.context, sizes);
+        let found = read(&cold, &snapshot, (&[0], vec![from(700)]), false, 1).await;
+        assert_eq!(found, ["700|a|0"]);
+        let last = read(&cold, &snapshot, (&[0], vec![KeyRange::default()]), true, 1).await;
+        assert_eq!(last, [format!("{}|a|{}", count - 1, (count - 1) % 7)]);
+        counts.push(cold.cached_entries());
+    }
+    // The footer, and for each search the fences and one or two blocks.
+    assert!(counts.iter().all(|count| (5..=7).contains(count)), "{counts:?}");
+}
+
+#[tokio::test]
+async fn a_damaged_run_is_an_error_and_a_deleted_one_is_built_again() {
+    let relation = numbered(20).await;
+    let snapshot = relation.snapshot().await;
+    let new = || Indexes::with_sizes(&relation.context, TINY_RUNS);
+    new().build(&snapshot, &[0, 1]).await.unwrap();
+    let (store, runs) = runs_of(&relation).await;
+    let mut bytes = store.get(&runs[0].location).await.unwrap().bytes().await.unwrap().to_vec();
+    bytes[20] ^= 1;
+    store.put(&runs[0].location, bytes.into()).await.unwrap();
+    let mut reader = new().read(&snapshot, &[0], vec![from(0)], false).await.unwrap();
+    assert!(reader.next(1).await.unwrap_err().to_string().contains("it is damaged"));
+    store.delete(&runs[0].location).await.unwrap();
+    assert_eq!(read(&new(), &snapshot, (&[0], vec![from(0)]), false, 1).await, ["0|a|0"]);
+}
+
+#[tokio::test]
+async fn a_sweep_deletes_the_runs_of_dropped_indexes_and_of_removed_files() {
+    let relation = numbered(20).await;
+    let (snapshot, indexes) =
+        (relation.snapshot().await, Indexes::with_sizes(&relation.context, TINY_RUNS));
+    for columns in [&[0, 1][..], &[1], &[2]] {
+        indexes.build(&snapshot, columns).await.unwrap();
+    }
+    indexes.sweep(&snapshot, None).await.unwrap();
+    assert_eq!(runs_of(&relation).await.1.len(), 3);
+    indexes.sweep(&snapshot, Some(&[vec![2]])).await.unwrap();
+    assert_eq!(runs_of(&relation).await.1.len(), 2);
+    relation.execute(Maintenance::Truncate).await;
+    indexes.sweep(&relation.snapshot().await, None).await.unwrap();
+    assert_eq!(runs_of(&relation).await.1.len(), 0);
+}
