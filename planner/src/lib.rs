@@ -40,6 +40,8 @@
 mod access;
 mod analyzer;
 mod bind;
+#[doc(hidden)]
+pub mod cached;
 mod check;
 mod coerce;
 mod compat;
@@ -55,6 +57,8 @@ mod expression;
 pub mod finding;
 mod hidden_options;
 mod hint;
+#[doc(hidden)]
+pub mod indexed;
 pub mod infer;
 mod inspect;
 mod interval;
@@ -62,6 +66,7 @@ mod lower;
 mod metadata_columns;
 mod normalize;
 mod options;
+mod parameters;
 mod parse;
 pub mod passwords;
 mod planner;

@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
+use datafusion::logical_expr::{FetchType, LogicalPlan, lit};
 use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_catalog::{Index, TableDefinition, Uniqueness};
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::BatchQuery;
 
@@ -45,6 +47,42 @@ impl WriteKind {
     }
 }
 
+/// What a statement does about a row that another transaction has locked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnLocked {
+    /// It waits.
+    Wait,
+    /// NOWAIT.
+    Fail,
+    /// SKIP LOCKED.
+    Skip,
+}
+
+/// An index in which no two rows have the same values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UniqueIndex {
+    /// Its name.
+    pub name: String,
+    /// Its columns, as indices.
+    pub columns: Vec<usize>,
+    /// Whether they also refuse NULL.
+    pub is_primary: bool,
+}
+
+impl UniqueIndex {
+    /// Returns those of a table.
+    #[doc(hidden)]
+    pub fn of(table: &TableDefinition) -> Vec<Self> {
+        let of_index = |index: &Index| Self {
+            name: index.name.clone(),
+            columns: table.physical_indices(&index.columns),
+            is_primary: index.unique == Some(Uniqueness::PrimaryKey),
+        };
+        table.unique_indexes().map(of_index).collect()
+    }
+}
+
 /// An INSERT, UPDATE or DELETE that the leader commits itself.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -61,6 +99,12 @@ pub struct WritePlan {
     pub required: Vec<usize>,
     /// Its CHECK constraints, with their names.
     pub checks: Vec<(String, Arc<dyn PhysicalExpr>)>,
+    /// Its unique indexes, beside its key.
+    pub unique: Vec<UniqueIndex>,
+    /// The columns of the key and of the unique indexes whose conflicts ON CONFLICT handles. DO UPDATE has one.
+    pub arbiters: Vec<Vec<usize>>,
+    /// NOWAIT or SKIP LOCKED.
+    pub on_locked: OnLocked,
     /// The identity columns in which NULL stands for the next value, as indices.
     pub generated: Vec<usize>,
     /// The rows of an INSERT, with the table's columns. If an INSERT has none, the next step is a
@@ -119,6 +163,31 @@ impl WritePlan {
         assigned.any(|column| self.table.key.contains(column))
     }
 
+    /// Returns the unique indexes in which it may give a row a new value.
+    pub fn changed_unique(&self) -> impl Iterator<Item = &UniqueIndex> {
+        let is_insert = self.kind.verb() == WriteKind::Insert.verb();
+        self.unique.iter().filter(move |index| {
+            let mut assigned = self.change.iter().flat_map(|change| &change.assigned);
+            is_insert || assigned.any(|column| index.columns.contains(column))
+        })
+    }
+
+    /// Raises the limit of each query with SKIP LOCKED by the number of locked rows of its table, or removes it
+    /// if `locked_rows` does not know that.
+    pub fn widen_limits(&mut self, locked_rows: &dyn Fn(&Definition) -> Option<usize>) {
+        for part in &mut self.earlier {
+            if let WithPart::Write(write) = part {
+                write.widen_limits(locked_rows);
+            }
+        }
+        if let Some(change) = self.change.as_mut().filter(|_| self.on_locked == OnLocked::Skip) {
+            let (more, mut plan) =
+                (locked_rows(&self.table), LogicalPlan::clone(&change.query.plan));
+            change.locked_rows_max = change_limit(&mut plan, &|count| count.checked_add(more?));
+            Arc::make_mut(&mut change.query).plan = plan.into();
+        }
+    }
+
     /// Returns whether the statement's WITH clause changes rows.
     pub fn has_parts(&self) -> bool {
         !self.earlier.is_empty() || self.query.is_some()
@@ -150,6 +219,32 @@ impl WritePlan {
     }
 }
 
+/// Changes the limit at the top of a plan, where `None` is no limit. Returns the former limit.
+fn change_limit(plan: &mut LogicalPlan, change: &dyn Fn(usize) -> Option<usize>) -> Option<usize> {
+    let (former, input) = match plan {
+        LogicalPlan::Limit(limit) => {
+            let Ok(FetchType::Literal(former)) = limit.get_fetch_type() else { return None };
+            limit.fetch = former.and_then(change).map(|count| Box::new(lit(count as i64)));
+            (former, &mut limit.input)
+        }
+        LogicalPlan::Sort(sort) => {
+            let former = sort.fetch;
+            sort.fetch = former.and_then(change);
+            (former, &mut sort.input)
+        }
+        LogicalPlan::TableScan(scan) => {
+            let former = scan.fetch;
+            scan.fetch = former.and_then(change);
+            return former;
+        }
+        LogicalPlan::Projection(projection) => (None, &mut projection.input),
+        LogicalPlan::SubqueryAlias(alias) => (None, &mut alias.input),
+        _ => return None,
+    };
+    let below = change_limit(Arc::make_mut(input), change);
+    former.or(below)
+}
+
 /// A query whose columns are a present row of the table, its assigned values, the carried values and
 /// perhaps the number of that row, in this order.
 #[derive(Debug, Clone)]
@@ -163,6 +258,8 @@ pub struct ChangeQuery {
     pub carried: usize,
     /// The columns that identify the present row, if the query may return it several times.
     pub identity: Vec<usize>,
+    /// The limit that the query had before it was [widened](WritePlan::widen_limits).
+    pub locked_rows_max: Option<usize>,
 }
 
 /// Rows that exist only while a statement runs. Its queries scan them as a table of files.

@@ -271,11 +271,14 @@ impl Timeline {
     /// # Errors
     /// If the record cannot be stored.
     pub async fn remove(&self, url: &str) -> Result<()> {
-        let Ok(handle) = self.with(url, |relation| Arc::clone(&relation.handle)) else {
-            return Ok(());
-        };
-        let alone = Alone::lock(&handle).await;
-        self.commit(vec![(url.to_owned(), Entry::Drop)], alone).await.map(drop)
+        if let Ok(handle) = self.with(url, |relation| Arc::clone(&relation.handle)) {
+            let alone = Alone::lock(&handle).await;
+            self.commit(vec![(url.to_owned(), Entry::Drop)], alone).await?;
+        }
+        if let Err(error) = self.indexes.remove(url).await {
+            tracing::warn!(url, %error, "the next leader will delete the files of an index");
+        }
+        Ok(())
     }
 }
 

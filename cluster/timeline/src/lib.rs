@@ -12,6 +12,7 @@
 //! - `position`: names the relation and the incarnation of the cluster that a timestamp belongs to
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
+//! - `indexing`: builds and deletes the stored runs of indexes
 //! - `versioned`: holds a compaction back until temporal joins have read all versions
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
 //! - `written`: the rows that have been written while transactions are open, without I/O
@@ -30,6 +31,7 @@ mod files;
 mod follow;
 mod group;
 mod history;
+mod indexing;
 mod keyed;
 mod lead;
 mod log;
@@ -55,7 +57,7 @@ mod written;
 
 pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
-pub use self::caching::{Probe, stored_bytes, with_uncommitted};
+pub use self::caching::{Found, Probe, stored_bytes, with_uncommitted};
 pub use self::catalog::{WithCatalog, stored_catalog};
 pub use self::cursors::{HeldCursor, Needed};
 pub use self::follow::Follower;

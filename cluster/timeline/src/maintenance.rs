@@ -114,6 +114,9 @@ impl Timeline {
     pub(crate) async fn maintain(self: Arc<Self>) {
         let (mut notes, mut compactions) = (BTreeMap::<String, Notes>::new(), JoinSet::new());
         let clock = Arc::clone(&self.context.clock);
+        if let Err(error) = Box::pin(self.remove_orphaned_runs()).await {
+            tracing::debug!(%error, "cannot delete the indexes of dropped tables");
+        }
         loop {
             let started = self.elapsed();
             let plan = plan(&mut self.shared().state, &mut notes, &self.followers, started);
@@ -247,7 +250,10 @@ impl Timeline {
             on_thread(async move { table.maintain().await.and(table.sweep_changes(&kept).await) })
                 .await?;
             drop(allowed);
-            self.refresh(&handle).await
+            // A failed build has been logged, and its readers scan the files.
+            drop(Box::pin(self.index_new_files(&relation)).await);
+            self.refresh(&handle).await?;
+            self.indexes.sweep(&self.latest(&handle.url)?, None).await
         };
         let mut changed = handle.changed.subscribe();
         tokio::select! {

@@ -14,6 +14,7 @@ use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use rainstorm_relation::Part;
+use rainstorm_relation::index::Indexes;
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -45,6 +46,7 @@ pub struct Timeline {
     is_upgrading: IsUpgrading,
     uses_version_4: AtomicBool,
     pub(crate) keyed: KeyedStore,
+    pub(crate) indexes: Arc<Indexes>,
     pub(crate) followers: Arc<Followers>,
     recent_writes: RecentWrites,
     started: Instant,
@@ -136,6 +138,7 @@ impl Timeline {
             is_upgrading: Arc::clone(is_upgrading),
             uses_version_4: AtomicBool::new(summary.version >= VERSION_4),
             keyed: KeyedStore::default(),
+            indexes: Indexes::new(context),
             followers: Arc::clone(followers),
             recent_writes: RecentWrites::default(),
             started: context.clock.instant(),

@@ -21,9 +21,9 @@ pub use self::definition::{
     Constraints, Draft, ExternalCatalog, ExternalTables, FunctionDefinition, GenerationId,
     Identity, Index, KeyValue, Layout, Materialization, MaterializedView, Metadata, Mirror,
     NextLayout, PinnedColumns, ROW_ID, Relation, RelationKind, RenamedInput, SharedSource,
-    SinkTarget, TableDefinition, TableKind, ViewDefinition, ViewDetails, default_clauses,
-    has_upserts, input_function, lines_sink_of, metadata_sql, sink_of, stored_sink_of, text_sql,
-    undeclared,
+    SinkTarget, TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails,
+    default_clauses, has_upserts, input_function, lines_sink_of, metadata_sql, sink_of,
+    stored_sink_of, text_sql, undeclared,
 };
 pub use self::names::{
     DATABASE, DEFAULT_CATALOG, DEFAULT_DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public,

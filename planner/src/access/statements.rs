@@ -244,7 +244,10 @@ impl Rights<'_> {
             ViewCommand::Alter(view, _) => self.check_owns(&view.name),
             // The changes to the catalog are checked afterwards.
             ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
-            ViewCommand::Index(IndexCommand::Create { relation, .. }) => self.check_owns(relation),
+            ViewCommand::Index(
+                IndexCommand::Create { relation, .. }
+                | IndexCommand::DropConstraint { relation, .. },
+            ) => self.check_owns(relation),
             ViewCommand::Pipeline(command) => self.check_pipeline_command(command),
             ViewCommand::Subscribe(view) => self.check_privilege(view, Privilege::Select),
             ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))

@@ -176,7 +176,14 @@ fn drop_column(
     let uses = [
         (table.primary_key.contains(&name), "it belongs to the primary key"),
         (table.partitioned_by.contains(&name), "the table is partitioned by it"),
-        (table.attributes.indexes.iter().any(|it| it.columns.contains(&name)), "an index has it"),
+        (
+            table
+                .attributes
+                .indexes
+                .iter()
+                .any(|index| index.columns.contains(&name) || index.included.contains(&name)),
+            "an index has it",
+        ),
         (table.constraints.identities.contains_key(&name), "it is an identity column"),
         (table.constraints.checks.values().any(|sql| is_in(sql)), "a CHECK constraint uses it"),
         (table.event_time_path().first() == Some(&name.as_str()), "the watermark uses it"),

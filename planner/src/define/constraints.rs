@@ -7,6 +7,7 @@ use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::Expr;
 
 use super::Definer;
+use super::indexes::new_index;
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
@@ -54,6 +55,7 @@ impl Definer<'_> {
         }
         set_append_only(table, create)?;
         set_identities(table, create)?;
+        set_unique(context, table, create)?;
         self.set_checks(context, table, create)
     }
 
@@ -111,6 +113,26 @@ impl Definer<'_> {
         let sql = expression_sql(&expr);
         Ok(if is_operand || sql == written.value { sql } else { format!("({sql})") })
     }
+}
+
+fn set_unique(
+    context: QueryContext<'_>,
+    table: &mut TableDefinition,
+    create: &CreateTable,
+) -> Result<(), SqlError> {
+    if !is_writable(table) {
+        table.attributes.indexes.retain(|index| index.unique.is_none());
+    }
+    for option in &create.options {
+        let Some(clause) = option.unique_constraint() else { continue };
+        if !is_writable(table) {
+            let error = unsupported(option.key_span, "UNIQUE is not supported on this table");
+            return Err(error.with_help(format!("{NO_CONNECTOR} checks its rows")));
+        }
+        let index = new_index(context.session, table, &clause)?;
+        table.attributes.indexes.push(index);
+    }
+    Ok(())
 }
 
 fn set_append_only(table: &mut TableDefinition, create: &CreateTable) -> Result<(), SqlError> {

@@ -5,9 +5,11 @@ use rainstorm_catalog::{Attributes, Column, ColumnKind, TableDefinition, TableKi
 use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::Ident;
 
+use super::indexes::default_name;
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
+use rainstorm_catalog::{Index, Uniqueness};
 
 /// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
 pub(super) fn template(
@@ -33,6 +35,14 @@ pub(super) fn template(
     let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
     if copy.name != table.name {
         copy.detach();
+        // The copy of a constraint gets a name of its own.
+        let constraints =
+            table.unique_indexes().filter(|index| index.unique != Some(Uniqueness::Index));
+        let renamed = |index: &Index| Index {
+            name: default_name(&copy.name, index, |_| false),
+            ..index.clone()
+        };
+        copy.attributes.indexes = constraints.map(renamed).collect();
     }
     check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);
@@ -84,6 +94,7 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
     if excludes(LikeFeature::Constraints) {
         table.primary_key.clear();
         table.constraints.checks.clear();
+        table.attributes.indexes.retain(|index| index.unique.is_none());
         table.constraints.is_append_only = false;
     }
     if excludes(LikeFeature::Partitions) {
@@ -103,7 +114,9 @@ fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
 /// Removes from a copy the options of its original, and what has been recorded about those rows.
 pub(super) fn forget_options(table: &mut TableDefinition) {
     table.options.clear();
-    table.attributes = Attributes::default();
+    // Unique indexes are constraints, and not a property of the files.
+    let indexes = table.unique_indexes().cloned().collect();
+    table.attributes = Attributes { indexes, ..Attributes::default() };
     table.kind = TableKind::Plain;
 }
 

@@ -7,6 +7,7 @@ mod dependents;
 mod file;
 mod from_query;
 mod function;
+pub(crate) mod indexes;
 mod like;
 mod log;
 mod materialized;

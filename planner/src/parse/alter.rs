@@ -27,6 +27,9 @@ impl StatementParser<'_> {
         if let Some(statement) = self.parse_history(&table)? {
             return Ok(statement);
         }
+        if let Some(statement) = self.parse_constraint_change(&table)? {
+            return Ok(statement);
+        }
         if let Some(clause) = self.parse_maintenance()? {
             return Ok(maintain(table, clause));
         }
@@ -143,7 +146,7 @@ impl StatementParser<'_> {
             if self.accept("WATERMARK") {
                 return Ok(Alteration::DropWatermark);
             }
-            if self.next_is("PRIMARY") || self.next_is("CONSTRAINT") {
+            if self.next_is("PRIMARY") {
                 return Err(self.refusal("ALTER TABLE … DROP of a constraint", REPLACE));
             }
             return self.parse_dropped_columns().map(Alteration::DropColumns);
@@ -200,7 +203,10 @@ impl StatementParser<'_> {
         if let Some((_, name, help)) = refused.into_iter().find(|(word, ..)| self.next_is(word)) {
             return Err(self.refusal(&format!("ALTER TABLE … ADD {name}"), help));
         }
-        let key = self.refusal("ALTER TABLE … ADD PRIMARY KEY", REPLACE);
+        let key = self.refusal(
+            "a PRIMARY KEY among new columns",
+            "use ALTER TABLE … ADD PRIMARY KEY by itself",
+        );
         if self.next_is("PRIMARY") {
             return Err(key);
         }
@@ -220,6 +226,11 @@ impl StatementParser<'_> {
             return Err(key);
         }
         let Some(constraint) = elements.constraints.first() else { return Ok(()) };
+        if constraint.unique_constraint().is_some() {
+            let error =
+                unsupported(constraint.key_span, "UNIQUE among new columns is not supported");
+            return Err(error.with_help("use ALTER TABLE … ADD UNIQUE by itself"));
+        }
         let message = "ALTER TABLE … ADD with CHECK or an identity is not supported";
         Err(unsupported(constraint.key_span, message).with_help(REPLACE))
     }

@@ -23,6 +23,7 @@ mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod json;
 mod like;
+mod locking;
 mod materialized;
 mod named;
 pub(crate) mod names;

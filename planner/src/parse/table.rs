@@ -23,12 +23,12 @@ pub(super) struct Elements {
     pub(super) columns: Vec<ColumnClause>,
     pub(super) watermark: Option<(Ident, Expr)>,
     pub(super) primary_key: Vec<Ident>,
-    /// The enforced key, the defaults, the identities and the checks.
+    /// The enforced key, the defaults, the identities, the checks and UNIQUE.
     pub(super) constraints: Vec<TableOption>,
 }
 
 /// Column constraints of other databases.
-const UNSUPPORTED: &[&str] = &["AUTO_INCREMENT", "COLLATE", "GENERATED", "UNIQUE"];
+const UNSUPPORTED: &[&str] = &["AUTO_INCREMENT", "COLLATE", "GENERATED"];
 
 /// The types whose columns are identities, with the types of their values.
 const SERIALS: [(&str, DataType); 6] = [
@@ -142,6 +142,14 @@ impl StatementParser<'_> {
             elements.constraints.push(self.parse_check(name.as_ref(), None)?);
             return Ok(());
         }
+        let next = self.parser.peek_nth_token_ref(1);
+        if self.next_is("UNIQUE") && (next.token == Token::LParen || is_word(next, "NULLS")) {
+            let span = self.parser.next_token().span;
+            self.parse_nulls_distinct()?;
+            let columns = self.parse_names_in_parentheses()?;
+            elements.constraints.push(TableOption::unique(name.as_ref(), &columns, span));
+            return Ok(());
+        }
         if self.next_is("PRIMARY") && (second_is("KEY") || elements.primary_key.is_empty()) {
             self.parser.next_token();
             self.expect("KEY")?;
@@ -251,6 +259,14 @@ impl StatementParser<'_> {
             } else if !has_default && self.accept("DEFAULT") {
                 elements.constraints.push(self.parse_default(name)?);
                 has_default = true;
+            } else if self.next_is("UNIQUE") {
+                let span = self.parser.next_token().span;
+                self.parse_nulls_distinct()?;
+                elements.constraints.push(TableOption::unique(
+                    own.as_ref(),
+                    std::slice::from_ref(name),
+                    span,
+                ));
             } else if self.next_is("CHECK") {
                 elements.constraints.push(self.parse_check(own.as_ref(), Some(name))?);
             } else if let Some(identity) = self.parse_identity()? {

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{StatementParser, own_name};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::parse::names::each_table;
+use crate::parse::locking::{locking, with_locking_parts};
 use crate::syntax::{OnConflict, Statement, TableCommand, Verb, Write};
 
 /// Returns INSERT, UPDATE or DELETE if the tokens are such a statement, possibly after WITH.
@@ -43,18 +43,36 @@ impl StatementParser<'_> {
 
     /// Parses a query. With FOR UPDATE, it locks rows as a statement that changes them does.
     pub(super) fn parse_select(&mut self) -> Result<Statement, SqlError> {
+        let start = self.parser.index();
         let mut query = self.parser.parse_query()?;
-        if !query.locks.is_empty() {
-            each_table(&mut *query, &mut |_, _| ());
+        if !self.has_locked_since(start) {
+            return Ok(Statement::Query(query));
         }
-        Ok(match self.is_postgres.then(|| Write::locking(&query)).flatten() {
+        Ok(match locking(&mut query) {
             Some(write) => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
-            None => Statement::Query(query),
+            None => {
+                with_locking_parts(Some(query.clone()), None).unwrap_or(Statement::Query(query))
+            }
         })
     }
 
+    /// Returns whether the tokens from a position on may have FOR UPDATE, in a dialect that locks rows.
+    fn has_locked_since(&self, start: usize) -> bool {
+        let is_for = |index| {
+            let token = &self.parser.token_at(index).token;
+            matches!(token, Token::Word(word) if word.keyword == Keyword::FOR)
+        };
+        self.is_postgres && (start..self.parser.index()).any(is_for)
+    }
+
     pub(super) fn parse_write(&mut self) -> Result<Statement, SqlError> {
+        let start = self.parser.index();
         let write = self.parse_write_clauses()?;
+        if self.has_locked_since(start)
+            && let Some(statement) = with_locking_parts(None, Some(write.clone()))
+        {
+            return Ok(statement);
+        }
         let is_plain = matches!(write.verb, Verb::Insert(_, None)) && write.returning.is_empty();
         Ok(match is_plain.then(|| write.insert()).flatten() {
             Some(insert) => Statement::Insert(vec![insert]),

@@ -81,12 +81,12 @@ impl ScriptPlanner<'_> {
         let context = self.context();
         let plans = match statement {
             Statement::Insert(inserts) => match self.bind_write(inserts)? {
-                Some(write) => write.explain(),
+                Some(write) => write.explain(context.session),
                 None => query::explain_inserts(&self.session.settings, &self.bind(inserts)?)?,
             },
             Statement::Table(command) if let TableCommand::Write(write) = &**command => {
                 let table = query::written_table(context, write)?;
-                query::BoundWrite::bind(context, write, &table)?.explain()
+                query::BoundWrite::bind(context, write, &table)?.explain(context.session)
             }
             Statement::Table(command) if let TableCommand::With(statement) = &**command => {
                 query::plan_writing_with(context, statement)?.1

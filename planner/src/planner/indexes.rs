@@ -4,23 +4,24 @@
 
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Index, Namespace, Relation, TableDefinition};
-use rainstorm_functions::holds_floats;
+use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition, Uniqueness, short_name};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
+use crate::define::indexes::{indexes_of, new_index};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
-use crate::parse::INTERVAL;
 use crate::privileges::is_visible;
-use crate::steps::Step;
-use crate::syntax::IndexCommand;
+use crate::query::is_writable;
+use crate::steps::{Step, TimedStep};
+use crate::syntax::{IndexClause, IndexCommand};
 use crate::{define, show};
 
 impl ScriptPlanner<'_> {
     pub(super) fn index_command(&mut self, command: &IndexCommand) -> Result<(), SqlErrors> {
         let message = match command {
-            IndexCommand::Create { name, if_not_exists, relation, columns } => {
-                self.create_index(name.as_ref(), *if_not_exists, relation, columns)?
+            IndexCommand::Create { relation, index } => self.create_index(relation, index)?,
+            IndexCommand::DropConstraint { relation, name, if_exists } => {
+                self.drop_constraint(relation, name, *if_exists)?
             }
             IndexCommand::Drop { name, if_exists } => self.drop_index(name, *if_exists)?,
             IndexCommand::Show(relation) => return self.show_indexes(relation.as_ref()),
@@ -31,41 +32,94 @@ impl ScriptPlanner<'_> {
 
     fn create_index(
         &mut self,
-        name: Option<&Ident>,
-        if_not_exists: bool,
         relation: &Ident,
-        columns: &[Ident],
+        clause: &IndexClause,
     ) -> Result<String, SqlErrors> {
         let table = self.indexable(relation)?;
-        let columns = indexed_columns(&table, columns)?;
-        let mut indexes = table.attributes.indexes.clone();
-        let schema = self.schema_of(&table);
-        let beside = self.own_indexes().filter(|(other, _)| self.schema_of(other) == schema);
-        let taken: Vec<_> = beside.map(|(_, index)| index.name).collect();
-        let name =
-            name.map(|name| Ident::with_span(name.span, self.session.catalog.split(&name.value).1));
-        let is_taken = |name: &str| taken.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let name = match name {
-            Some(name) if is_taken(&name.value) => {
-                let message = format!("index '{}' already exists", name.value);
-                if if_not_exists {
-                    return Ok(message);
-                }
-                return Err(SqlError::at(SqlErrorCode::Exists, name.span, message).into());
+        let index = match new_index(&self.session, &table, clause) {
+            Err(error) if clause.if_not_exists && error.code == SqlErrorCode::Exists => {
+                return Ok(error.message);
             }
-            Some(name) => name.value.clone(),
-            None => {
-                let same = indexes.iter().find(|index| if_not_exists && index.columns == columns);
-                if let Some(index) = same {
-                    return Ok(format!("index '{}' already exists", index.name));
-                }
-                default_name(self.session.catalog.split(&table.name).1, &columns, is_taken)
-            }
+            index => index?,
         };
-        let message = format!("index {name} created");
-        indexes.push(Index { name, columns });
+        let mut indexes = table.attributes.indexes.clone();
+        let is_same =
+            |other: &&Index| other.columns == index.columns && other.unique == index.unique;
+        if let Some(same) =
+            indexes.iter().find(is_same).filter(|_| clause.if_not_exists && clause.name.is_none())
+        {
+            return Ok(format!("index '{}' already exists", same.name));
+        }
+        if let Some(unique) = index.unique {
+            self.check_can_be_unique(&table, unique, relation)?;
+        }
+        let message = match index.unique {
+            None | Some(Uniqueness::Index) => format!("index {} created", index.name),
+            Some(_) => format!("table {} altered", table.name),
+        };
+        indexes.push(index);
         self.replace_indexes(&table, &indexes);
         Ok(message)
+    }
+
+    fn check_can_be_unique(
+        &self,
+        table: &TableDefinition,
+        unique: Uniqueness,
+        name: &Ident,
+    ) -> Result<(), SqlError> {
+        let invalid =
+            |message: String| SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+        if !is_writable(table) {
+            let message = format!("a unique index on '{}' is not supported", table.name);
+            return Err(unsupported(name.span, message)
+                .with_help("only a table that statements write can refuse rows"));
+        }
+        if unique == Uniqueness::PrimaryKey
+            && !(table.primary_key.is_empty() && table.added_key().is_empty())
+        {
+            return Err(invalid(format!("table '{}' already has a PRIMARY KEY", table.name)));
+        }
+        // The rows are checked before any step of the script runs.
+        let writes = |timed: &TimedStep| matches!(timed.step, Step::Write(_) | Step::Job(_));
+        if !self.pending.is_empty() || self.steps.iter().any(writes) {
+            let error = invalid(
+                "this script cannot add a unique index after it has written rows".to_owned(),
+            );
+            return Err(error.with_help("add the index first, or use `rainstorm sql`"));
+        }
+        Ok(())
+    }
+
+    fn drop_constraint(
+        &mut self,
+        relation: &Ident,
+        name: &Ident,
+        if_exists: bool,
+    ) -> Result<String, SqlErrors> {
+        let table = self.indexable(relation)?;
+        let is_named = |known: &str| known.eq_ignore_ascii_case(&name.value);
+        let mut indexes = table.attributes.indexes.clone();
+        indexes.retain(|index| index.unique.is_none() || !is_named(&index.name));
+        if indexes.len() < table.attributes.indexes.len() {
+            self.replace_indexes(&table, &indexes);
+            return Ok(format!("table {} altered", table.name));
+        }
+        let is_key =
+            !table.primary_key.is_empty() && is_named(&format!("{}_pkey", short_name(&table.name)));
+        if is_key || table.constraints.checks.keys().any(|known| is_named(known)) {
+            let message = "ALTER TABLE … DROP of a CHECK, or of the key that a table was \
+                           created with, is not supported";
+            return Err(unsupported(name.span, message)
+                .with_help("create another table and copy the rows")
+                .into());
+        }
+        let message = format!("table '{}' has no constraint '{}'", table.name, name.value);
+        if if_exists {
+            Ok(message)
+        } else {
+            Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into())
+        }
     }
 
     /// Finds a table or view that can get an index.
@@ -140,7 +194,9 @@ impl ScriptPlanner<'_> {
         let rows = all
             .filter(|(table, _)| wanted.is_none_or(|name| name == table.name))
             .filter(|(table, _)| is_visible(Namespace::Relation, &table.name))
-            .map(|(table, index)| [index.name, table.name.clone(), index.columns.join(", ")]);
+            .map(|(table, index)| {
+                [index.name.clone(), table.name.clone(), described_columns(&index)]
+            });
         let mut rows: Vec<_> = rows.collect();
         rows.sort();
         self.push(Step::Rows(show::text_rows(["name", "relation", "columns"], rows)));
@@ -148,54 +204,14 @@ impl ScriptPlanner<'_> {
     }
 }
 
-fn indexes_of(catalog: &Catalog) -> impl Iterator<Item = (Arc<TableDefinition>, Index)> {
-    let tables = catalog.relations().filter_map(|relation| match relation {
-        Relation::Table(table) => Some(table),
-        Relation::View(_) => None,
-    });
-    tables.flat_map(|table| {
-        table.attributes.indexes.clone().into_iter().map(|index| (Arc::clone(table), index))
-    })
-}
-
-/// Returns the declared names of the columns of a new index.
-fn indexed_columns(table: &TableDefinition, names: &[Ident]) -> Result<Vec<String>, SqlError> {
-    let mut found = Vec::with_capacity(names.len());
-    for Ident { value: name, span, .. } in names {
-        let exact = table.columns.iter().find(|column| column.name == *name);
-        let folded = || table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-        let Some(column) = exact.or_else(folded) else {
-            let message = format!("'{}' has no column '{name}'", table.name);
-            let known = table.columns.iter().map(|column| column.name.as_str());
-            let error = SqlError::at(SqlErrorCode::UnknownColumn, *span, message);
-            return Err(error.with_suggestion(suggest(name, known)));
-        };
-        let refused = |what: &str| {
-            unsupported(*span, format!("an index on column '{name}', {what}, is not supported"))
-        };
-        if table.physical_columns().all(|stored| stored.name != column.name) {
-            return Err(refused("which is not stored"));
-        }
-        let data_type = &column.data_type;
-        if data_type.is_nested() || holds_floats(data_type) || *data_type == INTERVAL {
-            return Err(refused(&format!("which has type {}", column.declared)));
-        }
-        if found.contains(&column.name) {
-            let message = format!("the index names column '{name}' twice");
-            return Err(SqlError::at(SqlErrorCode::InvalidStatement, *span, message));
-        }
-        found.push(column.name.clone());
-    }
-    Ok(found)
-}
-
-/// Chooses a name as PostgreSQL does: `orders_customer_idx`, with a number if that is taken.
-fn default_name(table: &str, columns: &[String], is_taken: impl Fn(&str) -> bool) -> String {
-    let plain = format!("{table}_{}_idx", columns.join("_"));
-    let (mut name, mut number) = (plain.clone(), 0);
-    while is_taken(&name) {
-        number += 1;
-        name = format!("{plain}{number}");
-    }
-    name
+/// Returns the columns of an index, and its clauses.
+fn described_columns(index: &Index) -> String {
+    let included =
+        (!index.included.is_empty()).then(|| format!("INCLUDE ({})", index.included.join(", ")));
+    let unique = index.unique.map(|_| "UNIQUE".to_owned());
+    [Some(index.columns.join(", ")), included, unique]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join(" ")
 }

@@ -2,6 +2,7 @@
 
 mod advice;
 mod authorize;
+mod cached;
 mod check;
 mod directories;
 mod explain;

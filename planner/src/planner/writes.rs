@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Index, Relation, TableDefinition, Uniqueness};
 use rainstorm_core::connector::timeline::is_managed_directory;
 use sqlparser::tokenizer::Span;
 
@@ -94,6 +94,7 @@ impl ScriptPlanner<'_> {
     /// of that table are changes, and other rows would make them unreadable.
     fn check_own_files(&self, table: &TableDefinition, span: Span) -> Result<(), SqlError> {
         let path = table.options.get("path").filter(|path| is_managed_directory(path));
+        path.map_or(Ok(()), |path| self.check_own_indexes(table, path, span))?;
         let Some(path) = path.filter(|_| !table.has_upserts()) else { return Ok(()) };
         let owner = self.session.catalog.relations().find_map(|relation| match relation {
             Relation::Table(other) if other.options.get("path") == Some(path) => {
@@ -105,6 +106,34 @@ impl ScriptPlanner<'_> {
         let message = format!("table '{}' has the files of '{owner}', but not its key", table.name);
         let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
         Err(error.with_help(format!("write to '{owner}' itself")))
+    }
+
+    /// Refuses a write into the directory of a table with a unique index that the written table lacks.
+    fn check_own_indexes(
+        &self,
+        table: &TableDefinition,
+        path: &String,
+        span: Span,
+    ) -> Result<(), SqlError> {
+        let is_checked = |index: &Index| {
+            table.unique_indexes().any(|own| own.columns == index.columns)
+                && (index.unique != Some(Uniqueness::PrimaryKey)
+                    || table.added_key() == index.columns)
+        };
+        for other in self.session.layers().flat_map(Catalog::tables) {
+            let index = other.unique_indexes().find(|index| !is_checked(index));
+            if let Some(index) = index
+                .filter(|_| other.options.get("path") == Some(path) && other.name != table.name)
+            {
+                let (name, owner, index) = (&table.name, &other.name, &index.name);
+                let message = format!(
+                    "table '{name}' has the files of '{owner}', but not its index '{index}'"
+                );
+                let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+                return Err(error.with_help(format!("write to '{owner}' itself")));
+            }
+        }
+        Ok(())
     }
 
     /// Returns `None` if INSERTs are a job.

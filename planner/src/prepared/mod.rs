@@ -17,6 +17,8 @@ mod argument;
 pub mod insert;
 pub mod lookup;
 mod named;
+#[doc(hidden)]
+pub mod shape;
 mod text;
 mod value;
 

@@ -36,6 +36,25 @@ pub struct BoundText {
 }
 
 impl StatementText {
+    /// Returns an INSERT … VALUES with only its first row.
+    #[doc(hidden)]
+    pub fn up_to_first_row(&self) -> Option<Self> {
+        let is_values =
+            |token: &Token| matches!(token, Token::Word(word) if word.keyword == Keyword::VALUES);
+        let mut depth = 0;
+        let mut rows =
+            self.tokens.iter().enumerate().skip_while(|(_, (token, _))| !is_values(token));
+        let (last, (_, bytes)) = rows.find(|(_, (token, _))| {
+            depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+            depth == 0 && *token == Token::RParen
+        })?;
+        Some(Self {
+            text: self.text[..bytes.end].to_owned(),
+            start: self.start,
+            tokens: self.tokens[..=last].to_vec(),
+        })
+    }
+
     /// Splits a text into its statements.
     ///
     /// # Errors
@@ -79,6 +98,11 @@ impl StatementText {
     /// Returns the tokens, without whitespace and comments.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
         self.tokens.iter().map(|(token, _)| token)
+    }
+
+    /// Returns each token with its bytes in the text.
+    pub(super) fn located_tokens(&self) -> &[(Token, Range<usize>)] {
+        &self.tokens
     }
 
     /// Returns the keyword at a position among the tokens, or `NoKeyword`.
@@ -298,7 +322,7 @@ fn error(code: SqlErrorCode, message: String) -> SqlError {
     SqlError::at_location(code, Location::empty(), message)
 }
 
-fn parameter_number(token: &Token) -> Option<usize> {
+pub(super) fn parameter_number(token: &Token) -> Option<usize> {
     let Token::Placeholder(name) = token else { return None };
     name.strip_prefix('$')?.parse().ok().filter(|number| (1..=PARAMETERS_MAX).contains(number))
 }

@@ -25,6 +25,7 @@ use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{check_source, enforces, source_options};
 use crate::lower::{add_checks, free_name, part_name, physical};
+use crate::parameters::with_parameters;
 use crate::python::called_functions;
 use crate::rejects::Rejects;
 use crate::rewrite::{
@@ -106,7 +107,7 @@ impl BatchPlan {
         if is_serial {
             how.order = how.order.min(JoinOrder::Connected);
         }
-        let mut optimized = optimized(&plan, how)?;
+        let mut optimized = optimized(with_parameters(&plan)?.as_ref().unwrap_or(&plan), how)?;
         if super::recent::reads_system(&plan) {
             // A guard would join the time bound of the logs to the predicate that it stands for.
             optimized = with_filters_at_sources(optimized)?;

@@ -6,6 +6,7 @@ mod batch;
 mod constants;
 mod cursors;
 mod final_rows;
+mod index_uses;
 mod insert;
 mod labels;
 mod maintenance;
@@ -151,7 +152,11 @@ pub(crate) fn explain_select(
     query: &Query,
 ) -> Result<Explained, SqlErrors> {
     match select(context, query, RowOrder::Shown)? {
-        Planned::Batch(batch) => Ok(vec![(BATCH_PLAN.to_owned(), plan_text(&batch.plan))]),
+        Planned::Batch(batch) => {
+            let text =
+                plan_text(&batch.plan) + &index_uses::index_lines(context.session, &batch.query);
+            Ok(vec![(BATCH_PLAN.to_owned(), text)])
+        }
         Planned::Stream((plan, results, job)) => {
             Ok(vec![logical_plan(&[(&plan, results)])?, job_graph(&job)])
         }

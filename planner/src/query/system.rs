@@ -191,9 +191,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let defaults: Vec<_> = table.columns.iter().map(|it| defaults.get(&it.name)).collect();
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
             let identities: Vec<_> = identities.collect();
-            let columns =
-                table.columns.iter().map(|it| described_column(&it.field(), it.comment.as_ref()));
-            let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
+            let columns = described_columns(&table);
+            let key = [&table.primary_key[..], table.added_key()].concat();
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
             let checks =
@@ -243,6 +242,14 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             ])
         }
     }
+}
+
+fn described_columns(table: &TableDefinition) -> Vec<Value> {
+    let columns = table.columns.iter().map(|column| {
+        let is_nullable = column.nullable && !table.added_key().contains(&column.name);
+        described_column(&column.field().with_nullable(is_nullable), column.comment.as_ref())
+    });
+    columns.collect()
 }
 
 fn described_column(field: &Field, comment: Option<&String>) -> Value {

@@ -130,8 +130,7 @@ impl Visitor for Refusals<'_> {
             self.add_with_help(query.span(), "INSERT, UPDATE or DELETE inside a query", help);
         }
         if !query.locks.is_empty() || query.for_clause.is_some() {
-            let help = "in the dialect postgres, a plain SELECT of one table can lock its rows, without \
-                        NOWAIT or SKIP LOCKED";
+            let help = "in the dialect postgres, a plain SELECT of one table can lock its rows";
             self.add_with_help(query.body.span(), "SELECT … FOR", help);
         }
         ControlFlow::Continue(())

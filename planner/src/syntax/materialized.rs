@@ -43,16 +43,21 @@ pub enum ViewCommand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum IndexCommand {
-    /// CREATE INDEX.
+    /// CREATE INDEX, or ALTER TABLE … ADD of UNIQUE or PRIMARY KEY.
     Create {
-        /// The index's name, unless the planner is to choose one.
-        name: Option<Ident>,
-        /// IF NOT EXISTS.
-        if_not_exists: bool,
         /// The table or materialized view.
         relation: Ident,
-        /// The columns.
-        columns: Vec<Ident>,
+        /// The index.
+        index: IndexClause,
+    },
+    /// ALTER TABLE … DROP CONSTRAINT.
+    DropConstraint {
+        /// The table.
+        relation: Ident,
+        /// The constraint.
+        name: Ident,
+        /// IF EXISTS.
+        if_exists: bool,
     },
     /// DROP INDEX.
     Drop {
@@ -77,4 +82,16 @@ pub enum ViewAlteration {
     Refresh,
     /// REFRESH with FORCE, which accepts that the inputs have lost rows that the view has read.
     ForcedRefresh,
+}
+
+/// An index as a statement declares it.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct IndexClause {
+    /// Its name, unless the planner is to choose one.
+    pub(crate) name: Option<Ident>,
+    pub(crate) if_not_exists: bool,
+    pub(crate) columns: Vec<Ident>,
+    pub(crate) included: Vec<Ident>,
+    pub(crate) unique: Option<rainstorm_catalog::Uniqueness>,
 }

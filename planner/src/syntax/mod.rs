@@ -16,7 +16,7 @@ pub(crate) use self::catalog::Granted;
 pub use self::catalog::{CatalogCommand, Destination, ExternalCommand, Grant, Listing, Object};
 pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
-pub use self::materialized::IndexCommand;
+pub use self::materialized::{IndexClause, IndexCommand};
 pub use self::materialized::{ViewAlteration, ViewCommand};
 pub(crate) use self::pipeline::{
     CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, Subscribe, ViewSetting,

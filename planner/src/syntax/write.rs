@@ -1,13 +1,13 @@
 //! The syntax of the statements that change rows, and of the constraints that they obey.
 
-use rainstorm_catalog::Identity;
+use rainstorm_catalog::{Identity, Uniqueness};
 use sqlparser::ast::{
     Assignment, Expr, GroupByExpr, Ident, ObjectNamePart, Query, SelectItem, SetExpr, TableFactor,
     TableWithJoins, With,
 };
 use sqlparser::tokenizer::Span;
 
-use super::{CreateTable, Insert, TableOption};
+use super::{CreateTable, IndexClause, Insert, TableOption};
 use crate::syntax::short_name;
 
 /// The keys under which constraints are among [`CreateTable::options`], because that struct can get
@@ -18,6 +18,8 @@ const DEFAULT_OF: &str = "the DEFAULT of ";
 const IDENTITY_OF: &str = "the IDENTITY of ";
 /// The name of the constraint follows, or else a period and the name of its column, if any.
 const CHECK: &str = "the CHECK ";
+/// The name of the constraint follows, if it has one. The value has its columns, each followed by NUL.
+const UNIQUE: &str = "the UNIQUE ";
 
 /// UPDATE, DELETE, SELECT … FOR UPDATE, or an INSERT with ON CONFLICT or RETURNING.
 #[doc(hidden)]
@@ -78,7 +80,7 @@ impl Write {
 
     /// Returns the statement for a plain query of one table with FOR UPDATE or FOR SHARE.
     pub(crate) fn locking(query: &Query) -> Option<Self> {
-        let ([lock], SetExpr::Select(select)) = (&query.locks[..], &*query.body) else {
+        let ([_], SetExpr::Select(select)) = (&query.locks[..], &*query.body) else {
             return None;
         };
         let [TableWithJoins { relation, joins }] = &select.from[..] else { return None };
@@ -86,8 +88,7 @@ impl Write {
             return None;
         };
         let [ObjectNamePart::Identifier(table)] = &name.0[..] else { return None };
-        let is_plain = lock.nonblock.is_none()
-            && joins.is_empty()
+        let is_plain = joins.is_empty()
             && alias.as_ref().is_none_or(|alias| alias.columns.is_empty())
             && select.distinct.is_none()
             && select.having.is_none()
@@ -200,9 +201,29 @@ impl TableOption {
         })
     }
 
-    /// Returns whether it encodes an enforced key, APPEND ONLY, a DEFAULT, an identity or a CHECK.
+    /// Encodes a UNIQUE constraint.
+    pub(crate) fn unique(name: Option<&Ident>, columns: &[Ident], span: Span) -> Self {
+        let key = format!("{UNIQUE}{}", name.map_or("", |name| &name.value));
+        let value = columns.iter().flat_map(|column| [&column.value, "\0"]).collect();
+        Self { key, value, key_span: span, value_span: span }
+    }
+
+    /// Returns the UNIQUE constraint that it encodes, if any.
+    pub(crate) fn unique_constraint(&self) -> Option<IndexClause> {
+        let ident = |name: &str| Ident::with_span(self.key_span, name);
+        let name = Some(self.key.strip_prefix(UNIQUE)?).filter(|name| !name.is_empty()).map(ident);
+        let columns = self.value.split_terminator('\0').map(ident).collect();
+        Some(IndexClause {
+            name,
+            columns,
+            unique: Some(Uniqueness::Constraint),
+            ..IndexClause::default()
+        })
+    }
+
+    /// Returns whether it encodes an enforced key, APPEND ONLY, a DEFAULT, an identity, a CHECK or UNIQUE.
     pub(crate) fn is_constraint(&self) -> bool {
-        [ENFORCED_KEY, APPEND_ONLY, DEFAULT_OF, IDENTITY_OF, CHECK]
+        [ENFORCED_KEY, APPEND_ONLY, DEFAULT_OF, IDENTITY_OF, CHECK, UNIQUE]
             .iter()
             .any(|it| self.key.starts_with(it))
     }

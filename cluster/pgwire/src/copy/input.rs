@@ -3,8 +3,10 @@
 //! The rows are kept until they are complete, in memory or else in SDFS. One statement then inserts
 //! them with one commit, so a COPY writes all of its rows or none.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use arrow::array::RecordBatch;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
 use rainstorm_core::time::Zone;
@@ -19,6 +21,7 @@ use super::super::value::to_json;
 use super::super::wire::{Writer, violation};
 use super::Format;
 use super::binary::{self, Next};
+use super::columns::ColumnValues;
 use super::layout::{Layout, style_of};
 use super::records::{Fields, NOT_CLOSED, NOT_UTF8, Records};
 use super::staged::Staged;
@@ -26,7 +29,7 @@ use super::target::Column;
 use super::target::{TableColumns, Target};
 use crate::value::{Type, binary_text};
 
-/// How much data is converted at a time. Less JSON than this is sent as a part of the statement.
+/// How much data is converted at a time. Less than this is sent as a part of the statement.
 const PART_BYTES: usize = 1 << 20;
 /// The longest record.
 const RECORD_BYTES_MAX: usize = 15 << 20;
@@ -96,8 +99,7 @@ impl Import {
                     None => self.data.extend_from_slice(&part.data),
                 }
                 if self.data.len() >= self.due_bytes {
-                    let rows = block_in_place(|| self.convert(false))?;
-                    self.stage(rows, session).await?;
+                    self.stage(false, session).await?;
                 }
             }
             Frontend::CopyDone(_) => return self.write(session, out).await.map(|()| None),
@@ -112,25 +114,39 @@ impl Import {
         Ok(Some(self))
     }
 
-    async fn stage(&mut self, rows: String, session: &Session) -> Result<&mut Staged> {
+    /// Converts the data, and adds its rows to the file.
+    async fn stage(&mut self, is_complete: bool, session: &Session) -> Result<&mut Staged> {
+        let rows = block_in_place(|| {
+            self.prepare(is_complete)?;
+            let mut columns: Vec<_> = self
+                .target
+                .columns
+                .iter()
+                .map(|column| ColumnValues::new(&column.data_type))
+                .collect();
+            self.convert(is_complete, &mut columns)?;
+            self.batch_of(columns)
+        })?;
         let staged = match self.staged.take() {
             Some(staged) => staged,
             None => Box::new(Staged::create(session).await?),
         };
         let staged = self.staged.insert(staged);
-        staged.append(rows).await?;
+        staged.append(&rows).await?;
         Ok(staged)
     }
 
     async fn write(mut self, session: &mut Session, out: &mut Writer) -> Result<()> {
-        let rows = block_in_place(|| self.convert(true))?;
+        let (script, file) = if self.staged.is_none() && self.data.len() < PART_BYTES {
+            let mut lines = String::new();
+            block_in_place(|| self.prepare(true).and_then(|()| self.convert(true, &mut lines)))?;
+            (self.target.insert_lines(&lines), None)
+        } else {
+            let file = self.stage(true, session).await?.finish().await?;
+            (self.target.insert_file(&file), Some(file))
+        };
         if self.count > 0 {
-            let mut execution = if self.staged.is_none() && rows.len() < PART_BYTES {
-                session.write_atomically(&self.target.insert_lines(&rows), None).await?
-            } else {
-                let file = self.stage(rows, session).await?.finish().await?;
-                session.write_atomically(&self.target.insert_file(&file), Some(&file)).await?
-            };
+            let mut execution = session.write_atomically(&script, file.as_deref()).await?;
             while let Some(output) = execution.next().await? {
                 if let Output::Warning(warning) = output {
                     out.warning(&warning)?;
@@ -146,6 +162,9 @@ impl Import {
 
     /// Examines the beginning of the data unless that has been done, and ends complete data.
     fn prepare(&mut self, is_complete: bool) -> Result<()> {
+        if self.format.is_binary {
+            return Ok(());
+        }
         if self.text.is_none() {
             let encoding = self.format.encoding.as_deref();
             let mut text = SavedText::begin(&mut self.data, encoding).map_err(not_encoded)?;
@@ -168,17 +187,16 @@ impl Import {
         Ok(())
     }
 
-    /// Converts the data to JSON lines. Unless it `is_complete`, its last record stays.
-    fn convert(&mut self, is_complete: bool) -> Result<String> {
+    /// Converts the data. Unless it `is_complete`, its last record stays.
+    fn convert(&mut self, is_complete: bool, rows: &mut impl Rows) -> Result<()> {
         if self.format.is_binary {
-            return self.convert_binary(is_complete);
+            return self.convert_binary(is_complete, rows);
         }
-        self.prepare(is_complete)?;
         let whole_lines =
             memchr::memrchr(self.layout.line_end(), &self.data).map_or(0, |end| end + 1);
         let length = if is_complete { self.data.len() } else { whole_lines };
         let mut records = Records::new(&self.data[..length], &self.format, &self.layout, self.line);
-        let (mut rows, mut converted) = (String::new(), 0);
+        let mut converted = 0;
         loop {
             let fields = records.next();
             if !is_complete && (records.unread_bytes() == 0 || fields == Err(NOT_CLOSED)) {
@@ -191,20 +209,19 @@ impl Import {
             })?;
             let Some(fields) = fields else { break };
             if self.line > self.layout.header_line && !self.is_blank(&fields) {
-                let written = self.write_object(&fields, self.line, &mut rows);
+                let written = self.write_row(&fields, self.line, rows);
                 written.map_err(|error| self.hinted(error))?;
                 self.count += 1;
             }
-            // The header becomes a blank line, so that the errors of the JSON format count it.
-            rows.push('\n');
+            rows.end_record();
             (self.line, converted) = (records.line, length - records.unread_bytes());
         }
-        self.advance(converted).map(|()| rows)
+        self.advance(converted)
     }
 
     /// Converts data in the binary format, in which a row counts as a line. Its header and its end
     /// marker stay in the data.
-    fn convert_binary(&mut self, is_complete: bool) -> Result<String> {
+    fn convert_binary(&mut self, is_complete: bool, rows: &mut impl Rows) -> Result<()> {
         let width = self.target.columns.len();
         self.layout.places = (0..width).map(Some).collect();
         let types: Vec<_> = self
@@ -219,7 +236,7 @@ impl Import {
                 format!("{}: {reason}", self.target.place(line)),
             )
         };
-        let (mut rest, mut rows, mut line) = (&self.data[..], String::new(), self.line);
+        let (mut rest, mut line) = (&self.data[..], self.line);
         let header = binary::skip_header(&mut rest).unwrap_or(Err("the header is incomplete"));
         header.map_err(|reason| malformed(line, reason))?;
         let start = self.data.len() - rest.len();
@@ -241,7 +258,7 @@ impl Import {
             let text = |((bytes, of), column): ((Option<&[u8]>, &Type), &Column)| {
                 bytes
                     .map(|bytes| {
-                        binary_text(*of, bytes).ok_or_else(|| {
+                        binary_text(*of, bytes).map(Cow::from).ok_or_else(|| {
                             let message = format!(
                                 "{}, column {}: invalid binary value of type {of}",
                                 self.target.place(line),
@@ -253,13 +270,13 @@ impl Import {
                     .transpose()
             };
             let fields = fields.into_iter().zip(&types).zip(&self.target.columns).map(text);
-            self.write_object(&fields.collect::<Result<_>>()?, line, &mut rows)?;
-            rows.push('\n');
+            self.write_row(&fields.collect::<Result<_>>()?, line, rows)?;
+            rows.end_record();
             (line, converted) = (line + 1, self.data.len() - rest.len());
         }
         (self.count, self.line) = (line as u64 - 1, line);
         self.data.drain(start..converted);
-        self.advance(0).map(|()| rows)
+        self.advance(0)
     }
 
     /// Drops the data that has been converted, and checks the length of the rest.
@@ -281,7 +298,7 @@ impl Import {
     }
 
     /// Returns whether a record is a blank line of such data.
-    fn is_blank(&self, fields: &Fields) -> bool {
+    fn is_blank(&self, fields: &Fields<'_>) -> bool {
         self.is_sheet()
             && matches!(&fields[..], [only] if only.as_ref().is_none_or(|it| it.trim().is_empty()))
     }
@@ -294,9 +311,7 @@ impl Import {
         }
     }
 
-    fn write_object(&self, fields: &Fields, line: usize, rows: &mut String) -> Result<()> {
-        let mut separator = "";
-        rows.push('{');
+    fn write_row(&self, fields: &Fields<'_>, line: usize, rows: &mut impl Rows) -> Result<()> {
         for (index, column) in self.target.columns.iter().enumerate() {
             let error = |state, reason: &str| {
                 let message =
@@ -308,24 +323,87 @@ impl Import {
                 self.layout.places[index].map(|place| fields.get(place).ok_or_else(missing));
             let Some(Some(text)) = field.transpose()? else {
                 if column.is_nullable {
+                    rows.add_null(index);
                     continue;
                 }
                 return Err(error(sql_state::NOT_NULL_VIOLATION, "the value cannot be NULL"));
             };
-            let convert = |text: &str| to_json(&column.data_type, text, self.zone);
-            let repair =
-                || convert(&regular_form(&column.data_type, text).filter(|_| self.is_sheet())?);
-            let json = convert(text).or_else(repair).ok_or_else(|| {
+            let mut add = |text: &str| rows.add((index, column), text, line, self.zone);
+            let repaired = || regular_form(&column.data_type, text).filter(|_| self.is_sheet());
+            add(text).or_else(|| add(&repaired()?)).ok_or_else(|| {
                 let reason =
                     format!("'{text:.SHOWN_CHARACTERS$}' is not a valid {}", column.declared);
                 error(sql_state::INVALID_TEXT, &reason)
             })?;
-            // A string grows.
-            let _ = write!(rows, "{separator}\"{}\":{json}", index + 1);
-            separator = ",";
         }
-        rows.push('}');
         Ok(())
+    }
+
+    /// Returns the rows of a part, whose columns are named by their numbers.
+    fn batch_of(&self, columns: Vec<ColumnValues>) -> Result<RecordBatch> {
+        let array = |((number, column), values): ((usize, &Column), ColumnValues)| {
+            let values = values.finish().map_err(|(line, reason)| {
+                let place = self.target.place(line.unwrap_or(self.line));
+                StatementError::new(
+                    sql_state::INVALID_TEXT,
+                    format!("{place}, column {}: {reason}", column.name),
+                )
+            });
+            values.map(|values| (number.to_string(), values, true))
+        };
+        let columns: Vec<_> =
+            (1..).zip(&self.target.columns).zip(columns).map(array).collect::<Result<_>>()?;
+        Ok(RecordBatch::try_from_iter_with_nullable(columns)?)
+    }
+}
+
+/// Takes the values of each row, in the order of their columns.
+trait Rows {
+    /// Returns `None`, and adds nothing, if the value is invalid.
+    fn add(&mut self, column: (usize, &Column), text: &str, line: usize, zone: Zone) -> Option<()>;
+
+    fn add_null(&mut self, column: usize);
+
+    /// Ends a record, which has no values if it is a header or blank.
+    fn end_record(&mut self) {}
+}
+
+impl Rows for Vec<ColumnValues> {
+    fn add(
+        &mut self,
+        (index, _): (usize, &Column),
+        text: &str,
+        line: usize,
+        zone: Zone,
+    ) -> Option<()> {
+        self[index].push(text, line, zone)
+    }
+
+    fn add_null(&mut self, column: usize) {
+        self[column].push_null();
+    }
+}
+
+/// JSON lines. A header becomes a blank line, so that the errors of the JSON format count it.
+impl Rows for String {
+    fn add(
+        &mut self,
+        (index, column): (usize, &Column),
+        text: &str,
+        _: usize,
+        zone: Zone,
+    ) -> Option<()> {
+        let json = to_json(&column.data_type, text, zone)?;
+        write!(self, "{}\"{}\":{json}", if index == 0 { '{' } else { ',' }, index + 1).ok()
+    }
+
+    fn add_null(&mut self, column: usize) {
+        // A string grows.
+        let _ = write!(self, "{}\"{}\":null", if column == 0 { '{' } else { ',' }, column + 1);
+    }
+
+    fn end_record(&mut self) {
+        self.push_str(if self.is_empty() || self.ends_with('\n') { "\n" } else { "}\n" });
     }
 }
 

@@ -1,12 +1,14 @@
 //! COPY between a client and the server, in PostgreSQL's text, CSV and binary formats.
 //!
 //! - `output`: COPY … TO STDOUT
-//! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` converts
+//! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` writes
+//! - `columns`: converts those fields to Arrow
 //! - `binary`: the rows of the binary format
 //! - `layout`: what the beginning of that data says about its header and its fields
 //! - `staged`: the file that holds the rows of a large COPY … FROM STDIN
 
 mod binary;
+mod columns;
 mod input;
 mod layout;
 mod output;

@@ -1,12 +1,14 @@
 //! Splits the data of COPY … FROM STDIN into records and fields.
 
+use std::borrow::Cow;
+
 use rainstorm_planner::prepared::unescape;
 
 use super::Format;
 use super::layout::Layout;
 
 /// The values of a record. `None` is NULL.
-pub(super) type Fields = Vec<Option<String>>;
+pub(super) type Fields<'a> = Vec<Option<Cow<'a, str>>>;
 
 pub(super) const NOT_CLOSED: &str = "a quoted value is not closed";
 pub(super) const NOT_UTF8: &str = "a value is not valid UTF-8";
@@ -32,7 +34,7 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the next record, or the reason why it is malformed.
-    pub(super) fn next(&mut self) -> Result<Option<Fields>, &'static str> {
+    pub(super) fn next(&mut self) -> Result<Option<Fields<'a>>, &'static str> {
         let Layout { width, header_line, ends_with_returns, .. } = *self.layout;
         let width_max = if self.line > header_line { width } else { width.max(HEADER_WIDTH_MAX) };
         match self.rest {
@@ -60,10 +62,10 @@ impl<'a> Records<'a> {
     }
 
     fn ends_field(&self, byte: u8) -> bool {
-        [self.format.delimiter(), b'\n', b'\r'].contains(&byte)
+        byte == self.format.delimiter() || byte == b'\n' || byte == b'\r'
     }
 
-    fn text_field(&mut self) -> Result<Option<String>, &'static str> {
+    fn text_field(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         let mut length = 0;
         while let Some(&byte) = self.rest.get(length).filter(|byte| !self.ends_field(**byte)) {
             length += if byte == b'\\' { 2 } else { 1 };
@@ -72,12 +74,25 @@ impl<'a> Records<'a> {
         if written == self.format.null().as_bytes() {
             return Ok(None);
         }
-        unescape(written).map(Some).ok_or(NOT_UTF8)
+        if !written.contains(&b'\\') {
+            return plain(written);
+        }
+        unescape(written).map(|text| Some(text.into())).ok_or(NOT_UTF8)
     }
 
-    fn csv_field(&mut self) -> Result<Option<String>, &'static str> {
+    fn csv_field(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         let (quote, escape) = (self.format.quote(), self.format.escape());
-        let (mut value, mut is_in_quotes, mut has_quotes) = (Vec::new(), false, false);
+        let length = self.rest.iter().position(|byte| *byte == quote || self.ends_field(*byte));
+        let (written, rest) = self.rest.split_at(length.unwrap_or(self.rest.len()));
+        if rest.first() != Some(&quote) {
+            self.rest = rest;
+            return if written == self.format.null().as_bytes() {
+                Ok(None)
+            } else {
+                plain(written)
+            };
+        }
+        let (mut value, mut is_in_quotes) = (Vec::new(), false);
         loop {
             self.rest = match self.rest {
                 [first, next, rest @ ..]
@@ -87,7 +102,7 @@ impl<'a> Records<'a> {
                     rest
                 }
                 [first, rest @ ..] if *first == quote => {
-                    (is_in_quotes, has_quotes) = (!is_in_quotes, true);
+                    is_in_quotes = !is_in_quotes;
                     rest
                 }
                 [first, rest @ ..] if is_in_quotes || !self.ends_field(*first) => {
@@ -98,9 +113,10 @@ impl<'a> Records<'a> {
                 _ => break,
             };
         }
-        if !has_quotes && value == self.format.null().as_bytes() {
-            return Ok(None);
-        }
-        String::from_utf8(value).map(Some).map_err(|_| NOT_UTF8)
+        String::from_utf8(value).map(|text| Some(text.into())).map_err(|_| NOT_UTF8)
     }
+}
+
+fn plain(written: &[u8]) -> Result<Option<Cow<'_, str>>, &'static str> {
+    str::from_utf8(written).map(|text| Some(text.into())).map_err(|_| NOT_UTF8)
 }

@@ -86,15 +86,15 @@ impl Target {
         self.script(&format!("'connector' = 'values', 'rows' = '{}'", rows.replace('\'', "''")))
     }
 
-    /// Returns the script that inserts such lines from a file. One task keeps them in order.
+    /// Returns the script that inserts a Parquet file with such columns. One task keeps them in order.
     pub(super) fn insert_file(&self, url: &str) -> String {
-        let options = format!("'connector' = 'filesystem', 'path' = '{url}', 'format' = 'json'");
+        let options = format!("'connector' = 'filesystem', 'path' = '{url}', 'format' = 'parquet'");
         format!("SET 'parallelism.default' = '1'; {}", self.script(&options))
     }
 
     fn script(&self, options: &str) -> String {
         let column = |(key, it): (usize, &Column)| match it.data_type {
-            // JSON has no intervals.
+            // Neither format has intervals.
             DataType::Interval(_) => {
                 (format!("`{key}` STRING"), format!("CAST(`{key}` AS INTERVAL)"))
             }

@@ -21,7 +21,8 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 use rainstorm_runtime::batch_query;
 
-use crate::events::{Events, Stop, rows_started, send, send_rows};
+use crate::direct::IndexedRows;
+use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::quoting::Quoting;
 use crate::show::analyze::show_plan;
 use crate::statements::{LISTING_DELAY, Listing, Statements};
@@ -74,14 +75,27 @@ impl BatchQueries {
         let _permit = self.statements.queries.admit(user)?;
         let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
         let rows_out = AtomicU64::new(0);
+        let indexed = connectors.storage.extension::<IndexedRows>();
         let answer = async {
+            if let Some(rows) =
+                indexed.and_then(|indexed| indexed.result.clone()).filter(|_| !analyzed)
+            {
+                return show(
+                    events,
+                    Arc::new(with_shown_zone(query.plan.schema().inner(), zone)),
+                    vec![rows],
+                )
+                .await;
+            }
             if !analyzed {
                 return self
                     .send_result(query, connectors, (zone, quoting), &memory, &rows_out, events)
                     .await;
             }
             let text = batch_query::analyze(query, connectors, &memory).await;
-            show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
+            let mut lines = vec![text.map_err(Error::of_query)?];
+            lines.extend(indexed.iter().flat_map(|indexed| indexed.lines.clone()));
+            show_plan("batch plan", &lines.join("\n"), events).await
         };
         let reads_jobs = batch_query::reads_table(query, JOBS_TABLE);
         let delay = if reads_jobs { JOBS_TABLE_DELAY } else { LISTING_DELAY };

@@ -35,6 +35,17 @@ pub(crate) enum Stop {
     Disconnected,
 }
 
+impl Stop {
+    /// Returns what the client is told, unless it has disconnected.
+    pub(crate) fn into_failure(self) -> Option<Failed> {
+        match self {
+            Self::Failed(failed) => Some(failed),
+            Self::Cancelled(job) => Some(cancelled(format!("job {job} was cancelled"))),
+            Self::Disconnected => None,
+        }
+    }
+}
+
 impl From<Failure> for Stop {
     fn from(failure: Failure) -> Self {
         Self::Failed(failed_at_run_time(failure))
@@ -117,7 +128,12 @@ pub(crate) async fn show(
 
 /// Sends rows in messages of bounded size, waiting for a slow client.
 pub(crate) async fn send_rows(events: &Events, rows: &RecordBatch) -> Result<(), Stop> {
+    const SMALL_BYTES: usize = 64 << 10;
     for batches in encode_streams(rows)? {
+        // Only two large messages wait in the queue of a client that has stopped reading.
+        if batches.len() > SMALL_BYTES {
+            drop(events.reserve_many(events.max_capacity() - 1).await);
+        }
         send(events, Event::Rows(Rows { batches: counted(batches)? })).await?;
     }
     Ok(())

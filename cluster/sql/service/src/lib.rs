@@ -10,6 +10,7 @@
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
 //! - `batch`, [`show`], `rescale`: steps that need no new job
+//! - `direct`: runs small queries, and the parts of queries that indexes answer
 //! - `small_views`: which views run with one task per operator
 //! - `ingest`: stores the rows that are posted to `http` tables
 //! - `upgrade`: continues the views that release 0.2 has built
@@ -33,6 +34,7 @@ mod answer;
 pub mod backup;
 mod batch;
 mod compat;
+mod direct;
 mod events;
 mod grpc;
 mod inference;

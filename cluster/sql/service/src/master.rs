@@ -14,10 +14,10 @@ use crate::ingest::Ingest;
 use crate::limits::QueryLimits;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
-use crate::script::lookup::LookupPlans;
 use crate::script::mutable::StoppedFollowers;
 use crate::script::pipelines::Pipelines;
 use crate::script::pipelines::report::PipelineReport;
+use crate::script::plans::Plans;
 use crate::script::purge::Purges;
 use crate::script::reading::Relations;
 use crate::script::sessions::Sessions;
@@ -73,15 +73,16 @@ impl Master {
         let sessions = Sessions::new(&node.clock);
         let scripts = Arc::new_cyclic(|scripts| {
             let pipelines = Pipelines::new(&node, &jobs, &planner, &runner, scripts);
-            let timeline = runner.timeline();
             Scripts {
                 relations: Relations::new(&pipelines),
-                writes: Writes::new(&node.connectors, timeline, &planner, &statements, &sessions),
+                writes: Writes::new(&node.connectors, &statements, &sessions),
                 purges: Purges::new(&pipelines),
                 pipelines,
                 sessions,
-                lookups: LookupPlans::default(),
+                plans: Plans::default(),
+                runtime: tokio::runtime::Handle::current(),
                 routers: crate::subscription::Routers::default(),
+                turns: Arc::default(),
                 stopped_followers: StoppedFollowers::default(),
                 batch: BatchQueries::new(&statements),
                 statements,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rainstorm_base::threads::spawn_with_deep_stack;
+use rainstorm_base::threads::run_with_deep_stack;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_core::memory::generated::charging_to;
 use rainstorm_core::{Error, Result};
@@ -18,13 +18,15 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{Stop, timed_out};
+use crate::events::{Stop, timed_out, with_state};
 use crate::inference::FileInference;
+use crate::sql_state;
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 
 /// Limits the planning threads of the process: each reserves address space for a deep stack.
 static THREADS: Semaphore = Semaphore::const_new(16);
 
-/// Runs a function on a new planning thread, once there is room for one.
+/// Runs a function on a planning thread, once there is room for one.
 ///
 /// # Errors
 /// `Io` if the thread cannot be started, `Internal` if the function panics, `ProcessMemory` if it
@@ -43,8 +45,7 @@ pub async fn on_thread<T: Send + 'static>(
         let _ = sender
             .send(result.unwrap_or_else(|panic| Err(Error::of_panic("the planner", &*panic))));
     };
-    spawn_with_deep_stack("planning", work)
-        .map_err(|error| Error::io("start a planning thread", error))?;
+    run_with_deep_stack(work).map_err(|error| Error::io("start a planning thread", error))?;
     result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?
 }
 
@@ -57,6 +58,7 @@ pub(crate) async fn plan(
     inference: FileInference,
     clock: Option<ClockRef>,
 ) -> Result<(Session, Vec<TimedStep>), Stop> {
+    let memory = reserve_for(&script.text)?;
     let (runtime, stopped) = (Handle::current(), CancellationToken::new());
     // Declared first, so that it is dropped last: a read that stops finds the flag set.
     let _stop = stopped.clone().drop_guard();
@@ -64,7 +66,7 @@ pub(crate) async fn plan(
     let cancelled = Arc::clone(&cancel.0);
     let (timeouts, current) = watch::channel(None);
     let planned = on_thread(move || {
-        let _scope = inference.enter(runtime, stopped);
+        let (_scope, _memory) = (inference.enter(runtime, stopped), memory);
         let begin = |timeout| {
             timeouts.send_replace(timeout);
         };
@@ -77,6 +79,27 @@ pub(crate) async fn plan(
         planned = planned => Ok(planned??),
         Some(timeout) = expiry(current, clock) => Err(timed_out(timeout)),
     }
+}
+
+/// Counts the memory that planning a long script takes, which grows with the items of its lists.
+fn reserve_for(text: &str) -> Result<Option<Reservation>, Stop> {
+    const ITEM_BYTES: usize = 1536;
+    const UNCOUNTED_ITEMS: usize = 8192;
+    let unquoted = text.split('\'').step_by(2);
+    let items: usize = unquoted.map(|part| part.bytes().filter(|byte| *byte == b',').count()).sum();
+    if items <= UNCOUNTED_ITEMS {
+        return Ok(None);
+    }
+    let bytes = items * ITEM_BYTES;
+    let memory = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Planning", bytes);
+    memory.map(Some).map_err(|_| {
+        let message = format!(
+            "planning this script of {items} values would take about {} MiB, for which the leader has no \
+             room within its --memory-limit; use COPY, or several shorter statements",
+            bytes >> 20
+        );
+        with_state(sql_state::OUT_OF_MEMORY, message)
+    })
 }
 
 /// Returns the timeout that expires before the next one is announced; `None` once planning is over.

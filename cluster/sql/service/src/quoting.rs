@@ -49,7 +49,9 @@ impl Quoting {
         };
         let subject = match failed.sql_state.as_str() {
             sql_state::NOT_NULL_VIOLATION => "a row has a NULL in a NOT NULL column",
-            sql_state::UNIQUE_VIOLATION => "a duplicate key violates a primary key",
+            sql_state::UNIQUE_VIOLATION => {
+                "a duplicate key violates a primary key or a unique index"
+            }
             sql_state::CHECK_VIOLATION => "a row violates a check constraint",
             sql_state::SYSTEM_ERROR | sql_state::INTERNAL_ERROR => "the statement has failed",
             // Cardinality violations and data exceptions.

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, Int8Array, RecordBatch};
-use arrow::compute::{SortOptions, concat, concat_batches, filter_record_batch, sort_limit};
+use arrow::compute::{SortOptions, concat, concat_batches, sort_limit};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -19,7 +19,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_formats::adapt;
 use rainstorm_relation::{Part, PartWriter, RowSource as _, Snapshot};
 
-use super::{TINY_ROWS, are_tiny, run};
+use super::{Probe, TINY_ROWS, are_tiny, run};
 use crate::keyed::KeySet;
 use crate::keyed::values::{conform, failed, hashes, is_same_row, select};
 use crate::timeline::Timeline;
@@ -42,38 +42,61 @@ impl Timeline {
         snapshot: &Snapshot,
         keys: &[RecordBatch],
     ) -> Result<Vec<RecordBatch>> {
-        let relation = &snapshot.relation;
-        let count: usize = keys.iter().map(RecordBatch::num_rows).sum();
-        if relation.key.is_empty() {
-            return Err(Error::Internal(format!("'{}' has no key", relation.name)));
-        } else if count == 0 {
+        if snapshot.relation.key.is_empty() {
+            return Err(Error::Internal(format!("'{}' has no key", snapshot.relation.name)));
+        }
+        self.rows_with_values(snapshot, &snapshot.relation.key, keys).await
+    }
+
+    /// Like [`rows_with_keys`](Self::rows_with_keys), for the columns of any index.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn rows_with_values(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        index: &[usize],
+        values: &[RecordBatch],
+    ) -> Result<Vec<RecordBatch>> {
+        let count: usize = values.iter().map(RecordBatch::num_rows).sum();
+        if count == 0 || snapshot.changes.is_empty() && snapshot.files.bytes() == 0 {
             return Ok(Vec::new());
         }
         let join = |(position, column): (usize, &usize)| {
             let parts: Vec<&dyn Array> =
-                keys.iter().map(|it| it.column(position).as_ref()).collect();
-            adapt(&concat(&parts)?, relation.schema.field(*column).data_type())
+                values.iter().map(|it| it.column(position).as_ref()).collect();
+            adapt(&concat(&parts)?, snapshot.relation.schema.field(*column).data_type())
         };
-        let keys = relation.key.iter().enumerate().map(join).collect::<Result<Vec<_>, _>>();
-        let keys = keys.map_err(failed)?;
-        if let Some(rows) = self.cached(snapshot, relation, Some(&relation.key)).await {
-            let overlay = self.overlay(snapshot, relation, Some(&keys)).await?;
-            let relation = Arc::clone(relation);
-            let find = async move {
-                let places = rows.find(&relation.key, &keys, 0)?;
-                let places =
-                    places.ok_or_else(|| Error::Internal("a key has no index".to_owned()))?;
-                let copy = |places| conform(&rows.visible.rows_at(places)?, &relation.schema);
-                let found = places.chunks(TARGET_BATCH_ROWS).map(copy);
-                let Some(overlay) = overlay else { return found.collect() };
-                let kept = |rows: RecordBatch| {
-                    filter_record_batch(&rows, &overlay.keeps(&rows)?).map_err(failed)
-                };
-                found.map(|rows| kept(rows?)).chain([Ok(overlay.rows.clone())]).collect()
-            };
-            return run(count <= TINY_ROWS, find).await;
+        let values = index.iter().enumerate().map(join).collect::<Result<Vec<_>, _>>();
+        let (timeline, snapshot, index) = (Arc::clone(self), snapshot.clone(), index.to_vec());
+        let values = values.map_err(failed)?;
+        let find = async move {
+            match timeline.search_index(&snapshot, &index, &values).await {
+                Ok(rows) => Ok(rows),
+                Err(_) => {
+                    run(false, search_files(snapshot, index, values, timeline.context.clone()))
+                        .await
+                }
+            }
+        };
+        run(count <= TINY_ROWS, find).await
+    }
+
+    async fn search_index(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        index: &[usize],
+        values: &[ArrayRef],
+    ) -> Result<Vec<RecordBatch>> {
+        let (relation, schema) = (&snapshot.relation, &snapshot.relation.schema);
+        let columns: Vec<_> = (0..schema.fields().len()).collect();
+        let probe = Probe { relation, index, columns: &columns, schema, entries_max: usize::MAX };
+        let (mut found, mut batches) =
+            (self.find_values(snapshot, probe, values).await?, Vec::new());
+        while let Some(rows) = found.next(TARGET_BATCH_ROWS).await? {
+            batches.push(rows);
         }
-        run(false, search_files(snapshot.clone(), keys, self.context.clone())).await
+        Ok(batches)
     }
 
     /// Returns the whole-row changes that upserts make to a snapshot, in bounded memory. The last row
@@ -88,7 +111,50 @@ impl Timeline {
     ) -> Result<Vec<Part>> {
         let bytes_max = self.keyed.budget.limit_bytes() / PASS_DIVISOR;
         let is_tiny = are_tiny(upserts.iter());
-        run(is_tiny, Arc::clone(self).resolve_in_passes(snapshot.clone(), upserts, bytes_max)).await
+        let (timeline, snapshot) = (Arc::clone(self), snapshot.clone());
+        let resolve = async move {
+            if !is_tiny && Box::pin(timeline.have_new_keys(&snapshot, &upserts, bytes_max)).await? {
+                return Ok(upserts);
+            }
+            timeline.resolve_in_passes(snapshot, upserts, bytes_max).await
+        };
+        run(is_tiny, resolve).await
+    }
+
+    /// Returns whether upserts are files that certainly only add rows with new keys, and so need not be written
+    /// again.
+    async fn have_new_keys(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        upserts: &[Part],
+        bytes_max: usize,
+    ) -> Result<bool> {
+        let (relation, rows) =
+            (&snapshot.relation, upserts.iter().map(Part::rows).sum::<u64>() as usize);
+        let only_adds = |part: &Part| matches!(part, Part::File(file) if !file.has_retractions);
+        if !upserts.iter().all(only_adds) || rows * size_of::<u64>() > bytes_max {
+            return Ok(false);
+        }
+        let columns = Arc::new(relation.schema.project(&relation.key).map_err(failed)?);
+        let (mut all, mut unchecked, mut bytes) = (Vec::with_capacity(rows), Vec::new(), 0);
+        for part in upserts {
+            let mut batches = part.read(&columns, &self.context);
+            while let Some(batch) = batches.try_next().await? {
+                all.extend(hashes(batch.rows().columns())?);
+                bytes += batch.memory_bytes() + batch.num_rows() * PASS_ROW_BYTES;
+                unchecked.push(batch.into_parts().0);
+                if bytes > bytes_max / 2 || all.len() == rows {
+                    let found =
+                        self.rows_with_keys(snapshot, &std::mem::take(&mut unchecked)).await?;
+                    if found.iter().any(|rows| rows.num_rows() > 0) {
+                        return Ok(false);
+                    }
+                    bytes = 0;
+                }
+            }
+        }
+        all.sort_unstable();
+        Ok(unchecked.is_empty() && all.windows(2).all(|pair| pair[0] != pair[1]))
     }
 
     /// Reads the upserts once for each range of hashes whose keys fit into `bytes_max`.
@@ -212,9 +278,10 @@ pub(super) fn weights_of(batch: &Batch) -> impl Iterator<Item = i8> {
     (0..batch.num_rows()).map(move |row| batch.weights().map_or(1, |weights| weights.value(row)))
 }
 
-/// Reads the rows with some keys from the files and the changes of a snapshot.
+/// Reads the rows with some values of an index from the files and the changes of a snapshot.
 async fn search_files(
     snapshot: Snapshot,
+    index: Vec<usize>,
     keys: Vec<ArrayRef>,
     context: ConnectorContext,
 ) -> Result<Vec<RecordBatch>> {
@@ -227,7 +294,7 @@ async fn search_files(
         primary_key: relation.key.clone(),
     };
     let mut spec = table.source_spec(DEFAULT_CONNECTOR);
-    for (column, values) in relation.key.iter().zip(&keys) {
+    for (column, values) in index.iter().zip(&keys) {
         let filters = pruning_filters(&relation.schema, *column, values);
         spec.filters.extend(filters.map_err(|error| Error::compute("search for keys", error))?);
     }
@@ -236,7 +303,7 @@ async fn search_files(
     for split in source.splits(1).await? {
         let mut reader = source.open(&split).await?;
         while let Read::Rows(rows) = reader.read().await? {
-            let positions = keys.positions(&rows, &relation.key)?;
+            let positions = keys.positions(&rows, &index)?;
             let mask: BooleanArray = positions.iter().map(|it| Some(it.is_some())).collect();
             if mask.true_count() > 0 {
                 found.push(compact(Batch::insert(rows).filter(&mask)?.rows()));

@@ -1,15 +1,17 @@
 //! Reads relations through the keyed store, or from their files if it lacks their rows.
 //!
-//! - `lookup`: finds rows by one value of a key or an index
+//! - `search`: finds rows through a key or an index
+//! - `at_once`: does that without a snapshot
 //! - `scan`: serves the scans of queries
 //! - `keys`: finds rows by their keys for writers
 //! - `overlay`: adds the changes of a transaction to cached rows
 //! - `update`: loads a relation into the store, and keeps it current
 
+mod at_once;
 mod keys;
-mod lookup;
 mod overlay;
 mod scan;
+mod search;
 #[cfg(test)]
 mod tests;
 mod update;
@@ -26,17 +28,24 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_relation::{Part, Snapshot};
 
-pub use self::lookup::Probe;
 pub use self::overlay::with_uncommitted;
+pub use self::search::{Found, Probe};
 use crate::keyed::values::{conform, failed};
 use crate::keyed::{Entry, PinnedRows, Status};
 use crate::timeline::{Timeline, on_thread};
 
-/// A scan waits for the load of a relation with up to this many stored bytes. It reads a larger one
-/// from the files meanwhile.
+/// A reader waits for the load of a relation with up to this many stored bytes. It reads a larger one
+/// from its runs or its files meanwhile.
 const AWAITED_BYTES: u64 = 16 << 20;
 /// Work on up to this many rows stays on the calling thread.
 const TINY_ROWS: usize = 256;
+
+/// Whether a reader waits while a relation is loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Loading {
+    IfSmall,
+    Always,
+}
 
 impl Timeline {
     /// Returns all rows of a snapshot, if the relation is cached. They begin with the columns of
@@ -46,7 +55,7 @@ impl Timeline {
         snapshot: &Snapshot,
         relation: &Arc<Definition>,
     ) -> Option<BoxStream<'static, Result<RecordBatch>>> {
-        let batches = self.cached(snapshot, relation, None).await?.visible.scan();
+        let batches = self.cached(snapshot, relation, None, Loading::IfSmall).await?.visible.scan();
         let batches = batches.map(|(rows, mask)| match mask {
             Some(mask) => Ok(Batch::insert(rows).filter(&mask)?.into_parts().0),
             None => Ok(rows),
@@ -69,12 +78,9 @@ impl Timeline {
         snapshot: &Snapshot,
         relation: &Arc<Definition>,
         index: Option<&[usize]>,
+        loading: Loading,
     ) -> Option<PinnedRows> {
-        if snapshot.relation.is_log || relation.key_names() != snapshot.relation.key_names() {
-            return None;
-        }
-        // The reader's definition is that of the successor.
-        if relation.url() != snapshot.relation.url() && self.is_replaced(snapshot.relation.url()) {
+        if !self.has_rows_of(snapshot, relation) {
             return None;
         }
         if relation.key.is_empty() && !overlay::uncommitted(snapshot).is_empty() {
@@ -85,7 +91,9 @@ impl Timeline {
         let entry = self.entry(snapshot.relation.url(), relation, may_load)?;
         entry.note_use(index, self.context.clock.instant());
         let is_settled = |status: &Status| match status {
-            Status::Loading => index.is_none() && stored_bytes(snapshot) > AWAITED_BYTES,
+            Status::Loading => {
+                loading == Loading::IfSmall && stored_bytes(snapshot) > AWAITED_BYTES
+            }
             Status::Ready(rows, reached) => {
                 *reached >= snapshot.changed && index.is_none_or(|index| rows.has_index(index))
             }
@@ -105,6 +113,15 @@ impl Timeline {
         entry.awaited.notify_one();
         let mut status = entry.status.subscribe();
         status.wait_for(is_settled).await.ok().and_then(|status| rows_of(&status))
+    }
+
+    /// Returns whether a snapshot has the rows and the key of a reader's definition, and not those of a
+    /// predecessor.
+    fn has_rows_of(&self, snapshot: &Snapshot, relation: &Definition) -> bool {
+        let stored = &snapshot.relation;
+        !stored.is_log
+            && relation.key_names() == stored.key_names()
+            && (relation.url() == stored.url() || !self.is_replaced(stored.url()))
     }
 
     /// Returns the entry that has a reader's columns. A new one replaces any that lacks added columns.

@@ -42,6 +42,11 @@ impl std::fmt::Debug for Overlay {
 }
 
 impl Overlay {
+    /// Returns for each of these keys whether it has been changed.
+    pub(super) fn has_changed(&self, keys: &[ArrayRef]) -> Result<Vec<bool>> {
+        Ok(self.changed.positions_of(keys)?.iter().map(Option::is_some).collect())
+    }
+
     /// Returns for each committed row whether its key is unchanged.
     pub(super) fn keeps(&self, rows: &RecordBatch) -> Result<BooleanArray> {
         let positions = self.changed.positions(rows, &self.key)?;

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch};
+use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
 use arrow::compute::and;
 use async_trait::async_trait;
-use datafusion::common::ScalarValue;
-use datafusion::physical_expr::utils::{Guarantee, LiteralGuarantee, conjunction};
-use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
-use rainstorm_core::connector::timeline::{Definition, ManagedScan};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{
     ConnectorContext, Divisible, Read, Source, SourceRef, Split, SplitReader,
 };
@@ -17,15 +15,12 @@ use rainstorm_core::{Error, Result};
 use rainstorm_relation::{RowSource, Snapshot};
 use tokio::sync::OnceCell;
 
+use super::Loading;
 use super::overlay::Overlay;
+use crate::keyed::VisibleRows;
 use crate::keyed::values::{conform, failed};
-use crate::keyed::{Place, VisibleRows};
 use crate::past_columns::{check_past_columns, is_other_version};
 use crate::timeline::Timeline;
-
-/// A scan reads all cached rows if its filters allow more values of an index than this, or if the
-/// index has more entries for them.
-const CANDIDATES_MAX: usize = 1 << 16;
 
 impl Timeline {
     /// Returns what serves a statement's scans of a snapshot: the cache if it has the rows, and
@@ -79,8 +74,8 @@ struct Scan {
 
 #[derive(Debug)]
 enum Origin {
-    /// The cached rows, the places of those that an index has selected, and uncommitted changes.
-    Cache(VisibleRows, Option<Vec<Place>>, Option<Arc<Overlay>>),
+    /// The cached rows, and uncommitted changes.
+    Cache(VisibleRows, Option<Arc<Overlay>>),
     Files(SourceRef),
 }
 
@@ -95,22 +90,12 @@ impl Scan {
             check_past_columns(&self.spec, &snapshot.relation)?;
             return snapshot.source(&self.spec, &self.context).map(Origin::Files);
         }
-        let ManagedScan { relation, indexes, .. } = &self.mark;
-        let allowed = LiteralGuarantee::analyze(&conjunction(self.spec.filters.iter().cloned()));
-        let mut indexes: Vec<_> = indexes.iter().collect();
-        // More columns select fewer rows.
-        indexes.sort_by_key(|index| std::cmp::Reverse(index.len()));
-        let probe = std::iter::once(&relation.key)
-            .chain(indexes)
-            .find_map(|index| Some((index.as_slice(), values_of(index, relation, &allowed)?)));
-        let index = probe.as_ref().map(|(index, _)| *index);
-        let Some(rows) = timeline.cached(snapshot, relation, index).await else {
+        let relation = &self.mark.relation;
+        let Some(rows) = timeline.cached(snapshot, relation, None, Loading::IfSmall).await else {
             return snapshot.source(&self.spec, &self.context).map(Origin::Files);
         };
-        let keys = probe.as_ref().filter(|(index, _)| *index == relation.key);
-        let overlay = timeline.overlay(snapshot, relation, keys.map(|(_, it)| &it[..])).await?;
-        let places = probe.map(|(index, values)| rows.find(index, &values, CANDIDATES_MAX));
-        Ok(Origin::Cache(rows.visible, places.transpose()?.flatten(), overlay.map(Arc::new)))
+        let overlay = timeline.overlay(snapshot, relation, None).await?;
+        Ok(Origin::Cache(rows.visible, overlay.map(Arc::new)))
     }
 
     fn files(&self) -> Option<&SourceRef> {
@@ -119,34 +104,6 @@ impl Scan {
             Origin::Cache(..) => None,
         }
     }
-}
-
-/// Returns the combinations of values that filters allow in the columns of an index, if they are few.
-fn values_of(
-    index: &[usize],
-    relation: &Definition,
-    allowed: &[LiteralGuarantee],
-) -> Option<Vec<ArrayRef>> {
-    let of_column = |column: &usize| {
-        let field = relation.schema.field(*column);
-        let known = allowed
-            .iter()
-            .find(|it| it.guarantee == Guarantee::In && it.column.name() == field.name())?;
-        let values: Vec<_> = known.literals.iter().collect();
-        values.iter().all(|value| value.data_type() == *field.data_type()).then_some(values)
-    };
-    let lists: Vec<Vec<&ScalarValue>> = index.iter().map(of_column).collect::<Option<_>>()?;
-    let count = lists.iter().try_fold(1_usize, |count, list| count.checked_mul(list.len()))?;
-    if index.is_empty() || count > CANDIDATES_MAX {
-        return None;
-    }
-    let (mut columns, mut repeats) = (Vec::new(), 1);
-    for list in lists {
-        let values = (0..count).map(|row| list[row / repeats % list.len()].clone());
-        columns.push(ScalarValue::iter_to_array(values).ok()?);
-        repeats *= list.len();
-    }
-    Some(columns)
 }
 
 #[async_trait]
@@ -173,21 +130,14 @@ impl Source for Scan {
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
-        let mut memory_bytes = 0;
-        let mut batches: Batches = match self.origin().await? {
+        let batches: Batches = match self.origin().await? {
             Origin::Files(files) => return files.open(split).await,
-            Origin::Cache(rows, None, _) => Box::new(rows.clone().scan().map(Ok)),
-            Origin::Cache(rows, Some(places), _) => {
-                let chunks: Vec<_> = places.chunks(TARGET_BATCH_ROWS).map(<[_]>::to_vec).collect();
-                let rows = rows.clone();
-                memory_bytes = size_of_val(&places[..]);
-                Box::new(chunks.into_iter().map(move |it| rows.rows_at(&it).map(|it| (it, None))))
+            Origin::Cache(rows, None) => Box::new(rows.clone().scan().map(Ok)),
+            Origin::Cache(rows, Some(overlay)) => {
+                overlaid(Box::new(rows.clone().scan().map(Ok)), Arc::clone(overlay))
             }
         };
-        if let Origin::Cache(.., Some(overlay)) = self.origin().await? {
-            batches = overlaid(batches, Arc::clone(overlay));
-        }
-        Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec), memory_bytes }))
+        Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec) }))
     }
 
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
@@ -212,8 +162,6 @@ fn overlaid(committed: Batches, overlay: Arc<Overlay>) -> Batches {
 struct Reader {
     batches: Batches,
     spec: Arc<SourceSpec>,
-    /// The size of the places that it reads. The rows count against the budget of the store.
-    memory_bytes: usize,
 }
 
 #[async_trait]
@@ -246,7 +194,8 @@ impl SplitReader for Reader {
         0
     }
 
+    /// The rows count against the budget of the store.
     fn memory_bytes(&self) -> usize {
-        self.memory_bytes
+        0
     }
 }

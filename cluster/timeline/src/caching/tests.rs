@@ -24,7 +24,8 @@ use rainstorm_relation::{Part, Snapshot, net};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::lookup::readable_version;
+use super::Loading;
+use super::at_once::readable_version;
 use crate::keyed::MEMORY_HOLDER;
 use crate::keyed::testing::{Row, batch_of, changes_of, relation, rows_of};
 use crate::{Access, Opener, Probe, Timeline, Timestamp, ViewCommit, ViewSpec, Write};
@@ -62,7 +63,10 @@ impl Leader {
     }
 
     async fn is_cached(&self, snapshot: &Snapshot) -> bool {
-        self.timeline.cached(snapshot, &snapshot.relation, Some(&[0])).await.is_some()
+        self.timeline
+            .cached(snapshot, &snapshot.relation, Some(&[0]), Loading::Always)
+            .await
+            .is_some()
     }
 
     /// Returns the sorted rows of a scan, for which both columns have an index.
@@ -107,6 +111,10 @@ impl Leader {
         let expected = matching(&|row| row.1.is_some() && row.1 == probes[0].1);
         assert_eq!(self.scan(snapshot, Some(by_text)).await, expected);
         assert_eq!(self.scan(snapshot, None).await, matching(&|_| true));
+        let texts = [batch_of(&probes[..1]).project(&[1]).unwrap()];
+        let found = self.timeline.rows_with_values(snapshot, &[1], &texts).await.unwrap();
+        let expected = matching(&|row| row.1 == probes[0].1);
+        assert_eq!(sorted(found.iter().flat_map(rows_of).collect()), expected);
         if !snapshot.relation.key.is_empty() {
             let keys = [batch_of(probes).project(&[0]).unwrap()];
             let found = self.timeline.rows_with_keys(snapshot, &keys).await.unwrap();
@@ -204,8 +212,10 @@ async fn a_column_can_be_added_to_a_cached_table() {
     let number = |value: Option<i64>| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
     let added_in = async |snapshot: &Snapshot, id| {
         let key = [number(Some(id))];
-        let probe = Probe { relation: &wide, index: &[0], value: &key, columns: &[2], limit: 1 };
-        leader.timeline.look_up(snapshot, probe).await.unwrap()
+        let schema = &Arc::new(wide.schema.project(&[2]).unwrap());
+        let probe = Probe { relation: &wide, index: &[0], columns: &[2], schema, entries_max: 1 };
+        let mut found = leader.timeline.find_values(snapshot, probe, &key).await.unwrap();
+        found.next(1).await.unwrap().map(|rows| rows.columns().to_vec())
     };
     assert_eq!(added_in(&before, 0).await, Some(vec![number(None)]));
     let columns = [batch_of(&numbered(2)[1..]).columns(), &[number(Some(7))]].concat();

@@ -11,6 +11,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_relation::{Change, Part, Snapshot, net};
 
 use super::{TINY_ROWS, are_tiny, run, stored_bytes};
+use crate::indexing::ROW_BYTES;
 use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};
 use crate::timeline::Timeline;
 
@@ -18,8 +19,6 @@ use crate::timeline::Timeline;
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a relation is read from its files after its first failure, and after many.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_mins(1), Duration::from_hours(1));
-/// The memory of a row beyond its values, with one index.
-const ROW_BYTES: usize = 48;
 
 /// Removes an entry when its task ends, for whatever reason.
 struct Listing(Arc<Timeline>, Arc<Entry>);
@@ -108,13 +107,13 @@ impl Timeline {
 
 fn log_failure(table: &str, error: &Error) {
     if matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. }) {
-        tracing::warn!(
+        tracing::info!(
             table,
-            "a table or view does not fit into the keyed store, so lookups scan its files; the \
-             store has a quarter of --memory-limit"
+            "a table or view does not fit into the keyed store, so it is read through its stored \
+             indexes; the store has a quarter of --memory-limit"
         );
     } else {
-        tracing::warn!(table, %error, "lookups scan a table or view, because caching it has failed");
+        tracing::warn!(table, %error, "cannot cache a table or view");
     }
 }
 

@@ -25,14 +25,18 @@ impl KeySet {
         rows: &RecordBatch,
         key: &[usize],
     ) -> Result<Vec<Option<usize>>> {
-        let keys = select(rows, key);
+        self.positions_of(&select(rows, key))
+    }
+
+    /// Like [`positions`](Self::positions), for the columns of a key.
+    pub(crate) fn positions_of(&self, keys: &[ArrayRef]) -> Result<Vec<Option<usize>>> {
         let find = |(row, hash): (usize, u64)| {
             let end = self.entries.partition_point(|(other, _)| *other <= hash);
             let candidates = self.entries[..end].iter().rev().take_while(|entry| entry.0 == hash);
             candidates.map(|entry| entry.1).find(|position| {
-                self.columns.iter().zip(&keys).all(|(own, key)| is_equal(own, *position, key, row))
+                self.columns.iter().zip(keys).all(|(own, key)| is_equal(own, *position, key, row))
             })
         };
-        Ok(hashes(&keys)?.into_iter().enumerate().map(find).collect())
+        Ok(hashes(keys)?.into_iter().enumerate().map(find).collect())
     }
 }

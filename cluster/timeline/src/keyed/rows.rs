@@ -10,7 +10,7 @@ use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
 
 use super::index::{Index, has_values};
-use super::segment::{Place, RowId, Segment, gather, gather_rows, locate};
+use super::segment::{Place, RowId, Segment, gather, locate};
 use super::values::hashes;
 
 /// How many entries of an index are searched or changed under one hold of the lock.
@@ -154,11 +154,6 @@ impl VisibleRows {
             return Ok(columns.iter().map(|column| rows.column(*column).slice(row, 1)).collect());
         }
         gather(&self.segments, places, columns.iter().copied())
-    }
-
-    /// Copies the rows at ascending places, of which there is at least one.
-    pub(crate) fn rows_at(&self, places: &[Place]) -> Result<RecordBatch> {
-        gather_rows(&self.segments, places, &self.schema)
     }
 
     /// Returns batches without copying them, each with the mask of its rows that this version has,

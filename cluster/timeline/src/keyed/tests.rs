@@ -41,7 +41,8 @@ fn scanned(rows: &PinnedRows) -> Vec<Row> {
 fn found(rows: &PinnedRows, column: usize, probes: &[Row]) -> Vec<Row> {
     let values = [Arc::clone(batch_of(probes).column(column))];
     let places = rows.find(&[column], &values, 10_000).unwrap().unwrap();
-    if places.is_empty() { Vec::new() } else { rows_of(&rows.visible.rows_at(&places).unwrap()) }
+    let columns = rows.visible.columns_at(&places, &[0, 1]).unwrap();
+    rows_of(&RecordBatch::try_from_iter(columns.into_iter().map(|column| ("", column))).unwrap())
 }
 
 fn random_row(random: &mut StdRng) -> Row {

@@ -235,7 +235,8 @@ async fn start(
     let is_right = |rule: &PhysicalRule| PHYSICAL_RULES.contains(&rule.name());
     let mut rules: Vec<_> = PhysicalOptimizer::new().rules.into_iter().filter(is_right).collect();
     rules.insert(0, Arc::new(counting_join::CountMatches));
-    let state = SessionStateBuilder::new_with_default_features()
+    // The plan has its functions, so none is registered.
+    let state = SessionStateBuilder::new()
         .with_config(config)
         .with_physical_optimizer_rules(rules)
         .with_runtime_env(runtime.build_arc()?)
@@ -272,6 +273,16 @@ async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<d
     config.options_mut().optimizer.repartition_sorts = false;
     let state = SessionStateBuilder::new_from_existing(state.clone()).with_config(config).build();
     state.query_planner().create_physical_plan(plan, &state).await
+}
+
+/// Returns a query whose current-time functions return this time.
+///
+/// # Errors
+/// If such a function fails.
+#[doc(hidden)]
+pub fn at_time(query: &BatchQuery, now_ms: i64) -> Result<BatchQuery> {
+    let plan = with_current_time(now_ms, || at_one_time((*query.plan).clone()))?;
+    Ok(BatchQuery { plan: plan.into(), parallelism: query.parallelism })
 }
 
 /// Replaces current-time functions with literals, so that all rows see the same time.

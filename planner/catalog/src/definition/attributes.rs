@@ -99,6 +99,24 @@ pub struct Index {
     pub name: String,
     /// The names of its physical columns.
     pub columns: Vec<String>,
+    /// The columns after INCLUDE.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included: Vec<String>,
+    /// Present if no two rows may have the same values in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unique: Option<Uniqueness>,
+}
+
+/// How a unique index was declared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Uniqueness {
+    /// CREATE UNIQUE INDEX.
+    Index,
+    /// A UNIQUE constraint.
+    Constraint,
+    /// ALTER TABLE … ADD PRIMARY KEY. It also refuses NULL. The table's rows are still stored without a key.
+    PrimaryKey,
 }
 
 impl TableDefinition {
@@ -151,8 +169,20 @@ impl TableDefinition {
             (self.has_enforced_key(), "an enforced PRIMARY KEY"),
             (!self.constraints.checks.is_empty(), "a CHECK constraint"),
             (!self.constraints.identities.is_empty(), "an identity column"),
+            (self.unique_indexes().next().is_some(), "a unique index"),
         ];
         features.into_iter().find_map(|(has, name)| has.then_some(name))
+    }
+
+    /// Returns its unique indexes.
+    pub fn unique_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.attributes.indexes.iter().filter(|index| index.unique.is_some())
+    }
+
+    /// Returns the columns of the PRIMARY KEY that ALTER TABLE has added, if any.
+    pub fn added_key(&self) -> &[String] {
+        let key = self.unique_indexes().find(|index| index.unique == Some(Uniqueness::PrimaryKey));
+        key.map_or(&[], |index| &index.columns)
     }
 
     /// Returns the columns of each index, as indices into the physical columns.

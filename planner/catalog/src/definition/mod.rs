@@ -30,7 +30,7 @@ use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
-pub use self::attributes::{Attributes, Constraints, Identity, Index, TableKind};
+pub use self::attributes::{Attributes, Constraints, Identity, Index, TableKind, Uniqueness};
 pub use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalCatalog, ExternalTables};
 pub use self::layout::{Layout, NextLayout};
 pub use self::materialized::{

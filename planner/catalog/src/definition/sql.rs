@@ -13,6 +13,7 @@ use super::{
     Column, ColumnKind, FunctionDefinition, MaterializedView, Metadata, Relation, RelationKind,
     SinkTarget, TableDefinition, ViewDefinition,
 };
+use super::{Index, Uniqueness};
 use crate::syntax::pin::Pin;
 use crate::syntax::print::expression_sql;
 
@@ -40,7 +41,7 @@ impl Relation {
                 if (table.dialect() == Dialect::Flink) != session.is_flink() {
                     table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 }
-                table.to_sql()
+                table.sql_with(table.unique_clauses())
             }
             RelationKind::View(view) if view.pin() != Pin::of(session) => {
                 let mut query = (*view.query).clone();
@@ -94,6 +95,27 @@ impl TableDefinition {
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {
+        self.sql_with(Vec::new())
+    }
+
+    /// Returns the constraints that are indexes. They are stored as attributes, and not in the statement.
+    fn unique_clauses(&self) -> Vec<String> {
+        let clause = |index: &Index| {
+            let kind = match index.unique? {
+                Uniqueness::Index => return None,
+                Uniqueness::Constraint => "UNIQUE",
+                Uniqueness::PrimaryKey => "PRIMARY KEY",
+            };
+            Some(format!(
+                "CONSTRAINT {} {kind} ({})",
+                identifier_sql(&index.name),
+                names_sql(&index.columns)
+            ))
+        };
+        self.unique_indexes().filter_map(clause).collect()
+    }
+
+    fn sql_with(&self, constraints: Vec<String>) -> String {
         let defaults = default_clauses(self);
         let mut lines: Vec<String> =
             self.columns.iter().map(|it| column_sql(it, defaults.get(&it.name))).collect();
@@ -108,6 +130,7 @@ impl TableDefinition {
         for (name, condition) in self.constraints.checks.clone() {
             lines.push(format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(&name)));
         }
+        lines.extend(constraints);
         let mut sql = format!(
             "CREATE {}TABLE {} (\n  {}\n)",
             temporary(self.temporary),

@@ -49,7 +49,7 @@ impl TableDefinition {
         for index in &indexes {
             let is_missing =
                 |name: &&String| self.columns.iter().all(|column| column.name != **name);
-            if let Some(column) = index.columns.iter().find(is_missing) {
+            if let Some(column) = index.columns.iter().chain(&index.included).find(is_missing) {
                 let (table, index) = (&earlier.name, &index.name);
                 return Err(format!(
                     "cannot change '{table}': its index '{index}' has the column '{column}'"

@@ -128,7 +128,9 @@ fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
         ViewCommand::Pipeline(command) => of_pipeline_command(command, visit),
         ViewCommand::Subscribe(name)
         | ViewCommand::Index(
-            IndexCommand::Create { relation: name, .. } | IndexCommand::Show(Some(name)),
+            IndexCommand::Create { relation: name, .. }
+            | IndexCommand::DropConstraint { relation: name, .. }
+            | IndexCommand::Show(Some(name)),
         ) => visit(name, Place::Existing),
         ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(None))
         | ViewCommand::Show

@@ -3,6 +3,7 @@
 mod as_of;
 mod conflict;
 mod decimal;
+mod locks;
 mod objects;
 mod pattern;
 mod postgres;
@@ -23,7 +24,7 @@ pub(super) use self::version::rewrite_versions;
 use crate::error::SqlError;
 
 /// Removes the tokens that change nothing: the catalog, database or schema in front of a name,
-/// and LATERAL in front of UNNEST. ASOF joins, patterns and ON CONFLICT get a form that sqlparser
+/// and LATERAL in front of UNNEST. ASOF joins, patterns, FOR UPDATE and ON CONFLICT get a form that sqlparser
 /// can parse.
 ///
 /// # Errors
@@ -38,7 +39,7 @@ pub(super) fn without_redundant(
             kept.push(token);
         }
     }
-    as_of::rewrite(pattern::rewrite(conflict::separate(kept)))
+    as_of::rewrite(pattern::rewrite(conflict::separate(locks::rewrite(kept))))
 }
 
 /// Returns a keyword.

@@ -53,7 +53,6 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
     (&["USING CONNECTION"], "USING CONNECTION", "put the options in WITH"),
     (&["PERIOD FOR SYSTEM_TIME"], "PERIOD FOR SYSTEM_TIME", ""),
     (&["UNIQUE ( SELECT"], "the UNIQUE predicate", ""),
-    (&[", UNIQUE (", "CONSTRAINT _ UNIQUE"], "a UNIQUE constraint", "use a PRIMARY KEY"),
     (&["FOREIGN KEY ("], "a FOREIGN KEY", ""),
     (&["LANGUAGE PLPGSQL", "^ DO"], "PL/pgSQL", SQL_FUNCTIONS),
     (&["ON DUPLICATE KEY"], "ON DUPLICATE KEY UPDATE", "use ON CONFLICT … DO UPDATE"),

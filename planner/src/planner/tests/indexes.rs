@@ -59,10 +59,42 @@ fn an_index_follows_its_relation() {
 }
 
 #[test]
+fn constraints_are_indexes_that_are_stored_and_copied() {
+    let table = "CREATE TABLE t (a INT UNIQUE, b INT, x DOUBLE, CONSTRAINT pair UNIQUE (a, b))";
+    let mut session = session_with(TimelineUse::Reads, table);
+    run(
+        &mut session,
+        "CREATE UNIQUE INDEX ON t (x) INCLUDE (b); ALTER TABLE t ADD PRIMARY KEY (b)",
+    );
+    session.catalog =
+        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
+    check_rows(
+        &mut session,
+        "ALTER TABLE t DROP CONSTRAINT t_a_key; ALTER TABLE t ADD c INT; CREATE TABLE u LIKE t; SHOW INDEXES",
+        "
++-----------+----------+----------------------+
+| name      | relation | columns              |
++-----------+----------+----------------------+
+| pair      | t        | a, b UNIQUE          |
+| t_pkey    | t        | b UNIQUE             |
+| t_x_idx   | t        | x INCLUDE (b) UNIQUE |
+| u_a_b_key | u        | a, b UNIQUE          |
+| u_pkey    | u        | b UNIQUE             |
++-----------+----------+----------------------+",
+    );
+}
+
+#[test]
 fn unsupported_indexes_are_refused_by_name() {
     let (mut session, mut text) = (session_with(TimelineUse::Reads, DEFINITIONS), String::new());
     for statement in [
-        "CREATE UNIQUE INDEX ON t (a)",
+        "CREATE UNIQUE INDEX ON v (n)",
+        "CREATE UNIQUE INDEX ON t (a) NULLS NOT DISTINCT",
+        "INSERT INTO t (a) VALUES (1); CREATE UNIQUE INDEX ON t (a)",
+        "CREATE TABLE u (a INT UNIQUE) WITH ('connector' = 'datagen')",
+        "ALTER TABLE t ADD PRIMARY KEY (a); ALTER TABLE t ADD PRIMARY KEY (b)",
+        "ALTER TABLE t ADD PRIMARY KEY (a) NOT ENFORCED",
+        "ALTER TABLE t DROP CONSTRAINT by_n",
         "CREATE INDEX ON t (LOWER(b))",
         "CREATE INDEX ON t ((a + 1))",
         "CREATE INDEX ON t (a) WHERE a > 0",

@@ -19,45 +19,14 @@ use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::time::{TimestampMs, Zone};
 use rainstorm_functions::with_current_time;
-use sqlparser::ast::Ident;
 
 use self::parse::Literal;
 use super::{StatementText, Value};
-use crate::context::Session;
-use crate::syntax::Insert;
 
 /// What INSERTs have in common if they differ only in their rows: the names of the table and the
 /// columns, each with its quote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Shape(Vec<(String, Option<char>)>);
-
-impl Shape {
-    pub(crate) fn of(table: &str, insert: &Insert) -> Self {
-        let columns =
-            insert.columns.iter().map(|name: &Ident| (name.value.clone(), name.quote_style));
-        Self([(table.to_owned(), None)].into_iter().chain(columns).collect())
-    }
-
-    /// Returns the name of its table.
-    #[must_use]
-    pub fn table(&self) -> &str {
-        &self.0[0].0
-    }
-
-    /// Returns the shape with the exact name of the table that it means in a session, unless that
-    /// depends on how the dialect treats case.
-    #[must_use]
-    pub fn resolved(&self, session: &Session, user: Option<&str>) -> Option<Self> {
-        let (name, quote) = &self.0[0];
-        let is_folded = session.settings.is_postgres() && quote.is_none();
-        if is_folded && name.bytes().any(|byte| byte.is_ascii_uppercase()) {
-            return None;
-        }
-        let mut names = self.0.clone();
-        names[0] = (session.full_name(name, user)?.to_owned(), None);
-        Some(Self(names))
-    }
-}
 
 /// An INSERT of literals and parameters.
 #[derive(Debug)]
@@ -80,7 +49,6 @@ impl<'a> ValuesInsert<'a> {
 /// How the INSERTs of one shape fill the columns of their table.
 #[derive(Debug)]
 pub struct ValuesPlan {
-    pub(crate) shape: Shape,
     /// The number of values in a row.
     pub(crate) width: usize,
     pub(crate) columns: Vec<Fill>,
@@ -98,11 +66,6 @@ pub(crate) enum Fill {
 }
 
 impl ValuesPlan {
-    /// Returns the shape that it was planned for.
-    pub fn shape(&self) -> &Shape {
-        &self.shape
-    }
-
     /// Returns the table's columns for an INSERT of its shape, or `None` if that must be planned.
     pub fn columns(&self, insert: &ValuesInsert<'_>, now: TimestampMs) -> Option<Vec<ArrayRef>> {
         if insert.width != self.width {

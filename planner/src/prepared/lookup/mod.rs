@@ -6,8 +6,8 @@
 //! [WHERE column = value [AND …] [LIMIT count]]
 //! ```
 //!
-//! The tokens are enough for this, so a repeated lookup needs no planning. It does not replace the
-//! planner's checks: the caller plans the first query of each [`Shape`].
+//! The tokens are enough for this. It does not replace the planner's checks: the caller plans the first query
+//! of each [`Shape`]. This is a released interface; the leader caches the plans of all statements instead.
 
 mod parse;
 
@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::TableOptions;
-use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::{StatementText, Value};
@@ -72,23 +71,6 @@ pub struct Target {
     pub key: Vec<usize>,
 }
 
-/// How a shape reads a managed relation. Columns are indices into the relation's schema.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct AccessPath {
-    /// The table, or the served build of the view.
-    pub relation: Arc<Definition>,
-    /// The name of the view, if it is one.
-    pub view: Option<String>,
-    /// The columns of the result.
-    pub columns: Vec<usize>,
-    /// The columns of the key or the index. It is empty if all rows are read.
-    pub index: Vec<usize>,
-    /// The position in [`Lookup::values`] for each of them.
-    pub values: Vec<usize>,
-}
-
 impl Lookup {
     /// Returns the lookup that a statement is with these parameters, if any.
     #[must_use]
@@ -101,13 +83,6 @@ impl Lookup {
 }
 
 impl Shape {
-    /// Returns the name of its table or view, as written.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn relation(&self) -> &str {
-        &self.view
-    }
-
     /// Resolves its names. Returns `None` unless it compares nothing or exactly the key of an updating
     /// materialized view, and each name can have only one meaning.
     #[must_use]
@@ -120,29 +95,6 @@ impl Shape {
         let key = view.physical_indices(&view.primary_key);
         let key = if compared.is_empty() { Vec::new() } else { positions(&key, &compared)? };
         Some(Target { view: Arc::new((&**view).into()), files, columns, key })
-    }
-
-    /// Resolves its names. Returns `None` unless each can have only one meaning, and it compares
-    /// exactly the key or an index of a managed relation, or nothing of one that has a key.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn access_path(&self, session: &Session, user: Option<&str>) -> Option<AccessPath> {
-        let table = session.table(session.full_name(&self.view, user)?)?;
-        let (columns, compared) = self.columns_in(table)?;
-        let relation = table.managed().filter(|relation| !relation.is_log)?;
-        let stored = |columns: Vec<usize>| {
-            let position = |it: usize| relation.schema.index_of(&table.columns[it].name).ok();
-            columns.into_iter().map(position).collect::<Option<Vec<_>>>()
-        };
-        let (columns, compared) = (stored(columns)?, stored(compared)?);
-        let (index, values) = if compared.is_empty() {
-            (!relation.key.is_empty()).then(|| (Vec::new(), Vec::new()))?
-        } else {
-            let mut indexes = std::iter::once(relation.key.clone()).chain(table.index_columns());
-            indexes.find_map(|index| positions(&index, &compared).map(|values| (index, values)))?
-        };
-        let view = table.is_materialized_view().then(|| table.name.clone());
-        Some(AccessPath { relation, view, columns, index, values })
     }
 
     /// Returns the columns of a table that it selects, and those that it compares.

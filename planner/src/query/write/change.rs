@@ -16,6 +16,7 @@ use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::{Expr, Query, Spanned};
 
 use super::constraints::always_generated;
+use super::locking::limit_found_rows;
 use super::returning::carried_name;
 use super::syntax::{add_transient, as_target, assignments, named, query_of};
 use crate::analyzer::{coerce, prepare, seal_pinned};
@@ -34,6 +35,7 @@ use crate::resolve::{Target, check_no_aggregates, resolve_assigned};
 use crate::settings::RuntimeMode;
 use crate::syntax::{Identity, Verb, Write};
 use crate::types::identifier_sql;
+use crate::write::WritePlan;
 use crate::write::{ChangeQuery, Transient};
 
 /// The column that tells equal rows of a table without a key apart.
@@ -44,7 +46,7 @@ pub(super) fn plan(
     context: QueryContext<'_>,
     write: &Write,
     table: &TableDefinition,
-    has_key: bool,
+    statement: &WritePlan,
     carried: &[Expr],
 ) -> Result<(ChangeQuery, LogicalPlan), SqlErrors> {
     let is_insert = matches!(write.verb, Verb::Insert(..));
@@ -61,12 +63,13 @@ pub(super) fn plan(
     if let Some(name) = names.iter().find(|name| identities.get(*name) == Some(&Identity::Always)) {
         return Err(always_generated(name, write.table.span).into());
     }
-    let is_numbered = !has_key && !write.from.is_empty();
+    let is_numbered = statement.table.key.is_empty() && !write.from.is_empty();
     let (assigned, columns): (_, Vec<_>) =
         (table.physical_indices(&names), table.physical_columns().collect());
     let targets = assigned.iter().map(|column| Some(Target::of(table, columns[*column])));
     let targets: Vec<_> = columns.iter().map(|_| None).chain(targets).collect();
-    let query = select(write, table, &values, carried, is_numbered);
+    let mut query = select(write, table, statement, &values, carried, is_numbered);
+    let is_limited = limit_found_rows(&mut query, write).is_some();
     let query = resolve_assigned(context, &query, &targets)?;
     let cast = |prepared: &LogicalPlan, typed: LogicalPlan| {
         let mut exprs: Vec<_> =
@@ -80,7 +83,7 @@ pub(super) fn plan(
         projected.and_then(LogicalPlanBuilder::build).map_err(|it| from_datafusion_in(&it, &query))
     };
     let BatchPlan { plan, mut query } = in_batch_mode(context, &query, &cast)?;
-    if is_insert {
+    if is_insert || is_limited {
         Arc::make_mut(&mut query).parallelism = 1;
     }
     let identity = match (is_numbered, write.from.is_empty()) {
@@ -88,19 +91,25 @@ pub(super) fn plan(
         (false, false) => table.physical_indices(&table.primary_key),
         (false, true) => Vec::new(),
     };
-    Ok((ChangeQuery { query, assigned, carried: carried.len(), identity }, plan))
+    Ok((
+        ChangeQuery { query, assigned, carried: carried.len(), identity, locked_rows_max: None },
+        plan,
+    ))
 }
 
 fn select(
     write: &Write,
     table: &TableDefinition,
+    statement: &WritePlan,
     values: &[Expr],
     carried: &[Expr],
     is_numbered: bool,
 ) -> Query {
     let own = identifier_sql(&write.qualifier().value);
     let from = if matches!(write.verb, Verb::Insert(..)) {
-        let key = table.primary_key.iter().map(|name| identifier_sql(name));
+        let arbiter = statement.arbiters.iter().take(1).flatten();
+        let key =
+            arbiter.map(|column| identifier_sql(statement.table.schema.field(*column).name()));
         let on: Vec<_> = key.map(|name| format!("{own}.{name} = excluded.{name}")).collect();
         let (existing, proposed) = (Transient::Existing.name(), Transient::Proposed.name());
         let (existing, proposed) = (as_target(existing, write), identifier_sql(proposed));

@@ -3,12 +3,14 @@
 //! - `source`: the rows of an INSERT
 //! - `change`: the rows that UPDATE, DELETE or ON CONFLICT DO UPDATE affects
 //! - `constraints`: CHECK and identity columns
+//! - `locking`: the LIMIT, NOWAIT and SKIP LOCKED of a query with FOR UPDATE
 //! - `returning`: RETURNING
 //! - `syntax`: builds the queries of these clauses, which are then planned like any other
 //! - `with`: statements whose WITH clause changes rows
 
 mod change;
 mod constraints;
+mod locking;
 mod returning;
 mod source;
 mod syntax;
@@ -31,13 +33,13 @@ use rainstorm_catalog::{RelationKind, TableDefinition};
 
 use super::mode::Planned;
 use super::{BATCH_PLAN, Explained, job_graph};
-use crate::context::QueryContext;
+use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::explain::plan_text;
 use crate::resolve::resolve_insert;
 use crate::steps::JobPlan;
 use crate::syntax::{Insert, OnConflict, Verb, Write};
-use crate::write::{WriteKind, WritePlan};
+use crate::write::{OnLocked, UniqueIndex, WriteKind, WritePlan};
 
 /// A planned statement.
 #[derive(Debug)]
@@ -119,16 +121,17 @@ impl BoundWrite {
             None if write.verb == Verb::Update => Self::new(context, WriteKind::Update, table)?,
             None => Self::new(context, WriteKind::Delete, table)?,
         };
-        let has_key = !bound.plan.table.key.is_empty();
+        bound.plan.on_locked = locking::on_locked(write);
         if let Verb::Insert(_, Some(conflict)) = &write.verb {
-            check_conflict(conflict, write, table, has_key)?;
-            bound.plan.kind = if has_key { WriteKind::Upsert } else { WriteKind::Insert };
+            bound.plan.arbiters = arbiters(conflict, write, table, &bound.plan)?;
+            bound.plan.kind =
+                if bound.plan.arbiters.is_empty() { WriteKind::Insert } else { WriteKind::Upsert };
         }
         let returning = Returning::resolve(context, write, table)?;
         let mut carried = Vec::new();
         if !write.assignments.is_empty() || write.verb == Verb::Delete {
             let values = returning.as_ref().map_or(&[][..], |returning| &returning.carried);
-            let (change, plan) = change::plan(context, write, table, has_key, values)?;
+            let (change, plan) = change::plan(context, write, table, &bound.plan, values)?;
             let start = bound.plan.table.schema.fields().len() + change.assigned.len();
             carried.extend_from_slice(&plan.schema().fields()[start..start + change.carried]);
             bound.queries.push((if has_source(write) { "on conflict" } else { BATCH_PLAN }, plan));
@@ -212,7 +215,11 @@ impl BoundWrite {
             SqlError::at(SqlErrorCode::Internal, Span::empty(), message)
         })?;
         let columns = table.physical_columns().enumerate();
-        let required = columns.filter(|(index, it)| !it.nullable || storage.key.contains(index));
+        let required = columns.filter(|(index, column)| {
+            !column.nullable
+                || storage.key.contains(index)
+                || table.added_key().contains(&column.name)
+        });
         let check = |(name, sql): (String, String)| Ok((name, bind_check(context, table, &sql)?));
         let checks = table
             .constraints
@@ -224,6 +231,9 @@ impl BoundWrite {
         let plan = WritePlan {
             kind,
             checks,
+            unique: UniqueIndex::of(table),
+            arbiters: Vec::new(),
+            on_locked: OnLocked::Wait,
             generated: Vec::new(),
             is_enforced: table.has_enforced_key(),
             has_versions: table.has_versions(),
@@ -241,7 +251,7 @@ impl BoundWrite {
     }
 
     /// Returns the sections of EXPLAIN.
-    pub(crate) fn explain(&self) -> Explained {
+    pub(crate) fn explain(&self, session: &Session) -> Explained {
         let WritePlan { kind, table, is_enforced, change, .. } = &self.plan;
         let action = match kind {
             WriteKind::Insert => "Insert",
@@ -257,6 +267,9 @@ impl BoundWrite {
             let key = if *is_enforced { "enforced key" } else { "key" };
             text = format!("{text}; {key} [{}]", table.key_names().join(", "));
         }
+        for query in self.plan.source.iter().chain(change.iter().map(|change| &change.query)) {
+            text += &super::index_uses::index_lines(session, query);
+        }
         let queries = self.queries.iter().map(|(title, it)| ((*title).to_owned(), plan_text(it)));
         let write = std::iter::once(("write".to_owned(), text));
         write.chain(self.job.as_ref().map(job_graph)).chain(queries).collect()
@@ -267,33 +280,56 @@ fn has_source(write: &Write) -> bool {
     matches!(write.verb, Verb::Insert(..))
 }
 
-/// Checks that ON CONFLICT names the primary key, if it names anything.
-fn check_conflict(
+/// Returns the columns of the key and of the unique indexes that ON CONFLICT is about. If it names none, DO
+/// NOTHING is about all of them, and DO UPDATE about the first.
+fn arbiters(
     conflict: &OnConflict,
     write: &Write,
     table: &TableDefinition,
-    has_key: bool,
-) -> Result<(), SqlError> {
+    plan: &WritePlan,
+) -> Result<Vec<Vec<usize>>, SqlError> {
     let OnConflict { span, columns, constraint } = conflict;
-    let (name, key) = (&table.name, &table.primary_key);
+    let (name, is_update) = (&table.name, !write.assignments.is_empty());
     let invalid = |message: String| SqlError::at(SqlErrorCode::InvalidStatement, *span, message);
-    if !has_key {
-        if columns.is_empty() && constraint.is_none() && write.assignments.is_empty() {
-            return Ok(());
+    let key = (format!("{}_pkey", rainstorm_catalog::short_name(name)), plan.table.key.clone());
+    let mut all: Vec<_> =
+        plan.unique.iter().map(|index| (index.name.clone(), index.columns.clone())).collect();
+    all.splice(..0, Some(key).filter(|(_, columns)| !columns.is_empty()));
+    if columns.is_empty() && constraint.is_none() && !(is_update && all.is_empty()) {
+        let count = if is_update { 1 } else { all.len() };
+        return Ok(all.into_iter().take(count).map(|(_, columns)| columns).collect());
+    }
+    let names = |columns: &[usize]| -> Vec<_> {
+        columns.iter().map(|column| plan.table.schema.field(*column).name().as_str()).collect()
+    };
+    let is_named = |(own_name, own): &&(String, Vec<usize>)| {
+        let (own, same) =
+            (names(own), |column: &Ident, known: &str| column.value.eq_ignore_ascii_case(known));
+        constraint.as_ref().map_or_else(
+            || {
+                columns.iter().all(|column| own.iter().any(|known| same(column, known)))
+                    && own.iter().all(|known| columns.iter().any(|column| same(column, known)))
+            },
+            |constraint| same(constraint, own_name),
+        )
+    };
+    match (all.iter().find(is_named), &all[..]) {
+        (Some((_, columns)), _) => Ok(vec![columns.clone()]),
+        (None, []) => Err(invalid(format!(
+            "ON CONFLICT needs a PRIMARY KEY, but table '{name}' keeps rows by none"
+        ))),
+        (None, _) => {
+            let what = if plan.unique.is_empty() {
+                "the PRIMARY KEY"
+            } else {
+                "the PRIMARY KEY or a unique index"
+            };
+            let forms: Vec<_> = all
+                .iter()
+                .map(|(_, columns)| format!("ON CONFLICT ({})", names(columns).join(", ")))
+                .collect();
+            Err(invalid(format!("ON CONFLICT must name {what} of table '{name}'"))
+                .with_help(format!("write {}", forms.join(" or "))))
         }
-        let message =
-            format!("ON CONFLICT needs a PRIMARY KEY, but table '{name}' keeps rows by none");
-        return Err(invalid(message));
     }
-    let same = |column: &Ident, known: &String| column.value.eq_ignore_ascii_case(known);
-    let is_key = columns.iter().all(|column| key.iter().any(|known| same(column, known)))
-        && key.iter().all(|known| columns.iter().any(|column| same(column, known)));
-    let is_named = constraint
-        .as_ref()
-        .is_none_or(|it| same(it, &format!("{}_pkey", rainstorm_catalog::short_name(name))));
-    if is_named && (columns.is_empty() || is_key) {
-        return Ok(());
-    }
-    Err(invalid(format!("ON CONFLICT must name the PRIMARY KEY of table '{name}'"))
-        .with_help(format!("write ON CONFLICT ({})", key.join(", "))))
 }

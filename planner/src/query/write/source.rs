@@ -19,7 +19,7 @@ use crate::execution::Engine;
 use crate::lower::{Coverage, Lowering, physical};
 use crate::metadata_columns::MetadataColumns as _;
 use crate::parse::snippet;
-use crate::prepared::insert::{Fill, Shape, ValuesPlan};
+use crate::prepared::insert::{Fill, ValuesPlan};
 use crate::query::assign::{Assigned, omitted, to_column};
 use crate::query::batch::{self, BatchError, BatchPlan};
 use crate::query::insert::{assigned, limited, settled};
@@ -159,8 +159,7 @@ pub(super) fn values_plan(
             .columns
             .iter()
             .any(|it| it.is_logical() || context.is_postgres() && is_rounded(it));
-    let is_repeatable = !context.session.settings.is_in_transaction();
-    if !is_plain || !is_plain_values(&insert.source) || converts || !is_repeatable {
+    if !is_plain || !is_plain_values(&insert.source) || converts {
         return None;
     }
     // Only the names of the columns matter.
@@ -188,12 +187,7 @@ pub(super) fn values_plan(
         })
     });
     let (columns, zone) = (columns.collect::<Option<_>>()?, context.semantics().zone);
-    Some(Arc::new(ValuesPlan {
-        shape: Shape::of(&table.name, insert),
-        width: names.len(),
-        columns,
-        zone,
-    }))
+    Some(Arc::new(ValuesPlan { width: names.len(), columns, zone }))
 }
 
 /// Checks that a resolved expression can be assigned to a column.

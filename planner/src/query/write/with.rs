@@ -117,7 +117,7 @@ impl PartPlanner<'_> {
         if bound.job.is_some() {
             return Err(needs_streaming(write.table.span));
         }
-        self.explained.extend(bound.explain());
+        self.explained.extend(bound.explain(&self.session));
         let returning = bound.plan.returning.clone();
         self.parts.push(WithPart::Write(Box::new(WritePlan { values: None, ..bound.plan })));
         Ok(returning)

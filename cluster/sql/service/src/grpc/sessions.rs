@@ -40,12 +40,7 @@ impl SessionsService for SessionApi {
         let state = leader(&self.0)?.scripts.planner.sessions.get(&session);
         let state =
             state.ok_or_else(|| Status::not_found(format!("there is no session {session}")))?;
-        let changed =
-            state.settings.changed().map(|(key, value)| (key.to_owned(), value.to_owned()));
-        Ok(Response::new(proto::SessionState {
-            temporary_objects: rainstorm_planner::to_script(&state.temporary),
-            settings: changed.chain(state.settings.prepared_statements()).collect(),
-        }))
+        Ok(Response::new(state.copy()))
     }
 
     async fn close_session(

@@ -4,6 +4,7 @@ mod planned;
 mod replanning;
 mod restored;
 mod settings;
+mod shapes;
 mod transactions;
 mod views;
 

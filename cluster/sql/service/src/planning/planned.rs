@@ -10,12 +10,12 @@ use rainstorm_core::time::Zone;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::ReadSettings;
-use rainstorm_planner::steps::{JobPlan, Step};
+use rainstorm_planner::steps::{JobPlan, Step, TimedStep};
 use rainstorm_planner::transaction::TransactionLimits;
 use rainstorm_planner::users::User;
 use rainstorm_planner::{Accounts, Needs};
 
-use super::{ReplanInputs, is_durable};
+use super::{ReplanInputs, Seen, is_durable};
 use crate::session::catalog::Snapshot;
 use crate::session::state::SessionState;
 use crate::session::uncommitted::Uncommitted;
@@ -67,6 +67,46 @@ impl Planned {
     /// Returns the catalog as it is after the script.
     pub(crate) fn catalog(&self) -> &Catalog {
         &self.session.catalog
+    }
+
+    /// Returns the temporary objects that its session has after it.
+    pub(crate) fn temporary(&self) -> &Catalog {
+        &self.session.temporary
+    }
+
+    /// Returns whether it is one query or write that changes nothing else, so that its plan may be cached.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        let is_unchanged = |own: &Arc<SessionState>| {
+            own.temporary == self.session.temporary && own.settings == self.session.settings
+        };
+        matches!(self.steps[..], [Step::Batch { .. } | Step::Write(_)])
+            && self.job_name.is_none()
+            && self.reads.as_of.is_none()
+            && self.session_state().is_some_and(is_unchanged)
+    }
+
+    /// Returns another statement of its shape, which has this step, this catalog and this session.
+    pub(crate) fn repeated(&self, step: TimedStep, seen: Seen, own: Arc<SessionState>) -> Self {
+        Self {
+            session: seen.session(&own),
+            base: Some((seen.snapshot, own)),
+            uncommitted: seen.uncommitted,
+            conflict: seen.conflict,
+            steps: vec![step.step],
+            user: self.user.clone(),
+            accounts: self.accounts.clone(),
+            needs: self.needs.clone(),
+            timeouts: vec![step.timeout],
+            semantics: Vec::new(),
+            keeps_old_results: false,
+            zones: vec![step.semantics.zone],
+            reads: self.reads,
+            job_name: None,
+            settings: self.settings.clone(),
+            definitions: Definitions::default(),
+            checkpoint_storage: self.checkpoint_storage.clone(),
+            replan_inputs: Arc::clone(&self.replan_inputs),
+        }
     }
 
     /// Returns the catalog that it was planned against, if it belongs to a session.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Difference, Namespace};
+use rainstorm_catalog::{Catalog, Difference, Namespace, Relation};
 use rainstorm_planner::Needs;
 use rainstorm_planner::users::{Role, User};
 
@@ -68,16 +68,23 @@ impl Basis {
             return true;
         }
         let matters = |Difference { namespace, name, change, .. }: &Difference| match namespace {
-            _ if change.is_none() => false,
+            // What a user without a role is told depends on its grants.
+            _ if change.is_none() => self.user.as_ref().is_some_and(|user| user.role == Role::None),
+            // A view may be used through another, and a unique index also restricts the tables that share its rows.
             Namespace::Relation => {
                 self.names.iter().any(|it| it.eq_ignore_ascii_case(last_part(name)))
+                    || matches!(catalog.exact_relation(name), Some(Relation::View(_)))
+                    || snapshot
+                        .catalog
+                        .exact_table(name)
+                        .is_some_and(|table| table.unique_indexes().next().is_some())
             }
             // A search path whose schemas do not exist means `public`.
             Namespace::Schema => {
                 self.path.iter().any(|it| it.eq_ignore_ascii_case(name) || it == "$user")
             }
-            // The defaults of a table have their functions inlined.
-            Namespace::Function | Namespace::Role => false,
+            Namespace::Function => true,
+            Namespace::Role => false,
         };
         let is_valid = !snapshot.catalog.differences_since(catalog).iter().any(matters);
         if is_valid {

@@ -48,6 +48,7 @@ impl ScriptRun {
         zone: Zone,
         events: &Events,
     ) -> Result<StartedJob, Stop> {
+        self.scripts.check_no_unique_sink(&plan.graph).boxed().await?;
         let is_restored = self.restored.contains_key(&number);
         let mut followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
         followed.extend(self.open_cursors(number, &mut plan).boxed().await?);

@@ -4,8 +4,9 @@
 //! - [`audience`]: keeps the names of hidden objects out of messages
 //! - [`delivery`]: lets a sink deliver its last changes before it is dropped
 //! - [`describe`]: plans a statement without running it
-//! - [`lookup`]: answers a query by a key or an index without planning it
-//! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
+//! - [`plans`], [`repeat`]: cache plans, and run the small statements that have one
+//! - [`indexes`]: checks new unique indexes, and has indexes built
+//! - [`step`], [`reading`], [`flush`]: run one step, choose the timestamp at which it reads, and wait for views
 //! - [`job`], [`start`], [`background`]: run a step's job, and run unbounded jobs beside later steps
 //! - [`cursors`]: opens and releases the cursors of the jobs that follow tables and views
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
@@ -33,20 +34,23 @@ mod copy;
 pub(crate) mod cursors;
 mod delivery;
 mod describe;
+mod flush;
 mod follow;
 mod full_disk;
 mod history;
+mod indexes;
 mod job;
 mod location;
-pub(crate) mod lookup;
 pub(crate) mod mutable;
 mod notices;
 mod pipeline;
 pub(crate) mod pipelines;
 mod plan;
+pub(crate) mod plans;
 pub(crate) mod purge;
 pub(crate) mod reading;
 mod remove;
+pub(crate) mod repeat;
 pub(crate) mod resume;
 pub(crate) mod sessions;
 pub(crate) mod sources;
@@ -90,9 +94,9 @@ use tokio::sync::mpsc;
 use self::background::with_background;
 use self::caller::Caller;
 use self::location::Location;
-use self::lookup::LookupPlans;
 use self::mutable::StoppedFollowers;
 use self::pipelines::Pipelines;
+use self::plans::Plans;
 use self::purge::Purges;
 use self::reading::Relations;
 use self::sessions::Sessions;
@@ -101,13 +105,13 @@ use self::transaction::implicit::ImplicitControl;
 use self::views::warnings::ViewWarnings;
 use self::write::Writes;
 use crate::batch::BatchQueries;
-use crate::events::{Events, Stop, cancelled, send};
+use crate::events::{Events, Stop, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::quoting::Quoting;
 use crate::rescale::Rescaler;
 use crate::statements::Statements;
-use crate::subscription::Routers;
+use crate::subscription::{Routers, Turns};
 
 /// The capacity of the queue of result batches.
 const QUEUED_ROWS: usize = 4;
@@ -127,8 +131,11 @@ pub(crate) struct Scripts {
     pub(crate) relations: Relations,
     pub(crate) writes: Writes,
     pub(crate) purges: Arc<Purges>,
-    pub(crate) lookups: LookupPlans,
+    pub(crate) plans: Plans,
+    /// The runtime on which scripts run.
+    pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) routers: Routers,
+    pub(crate) turns: Arc<Turns>,
     pub(crate) stopped_followers: StoppedFollowers,
 }
 
@@ -156,7 +163,7 @@ impl Scripts {
         let ended = if let Some(control) = ImplicitControl::of(&request) {
             self.control_implicit(control, &request, &events).boxed().await
         } else {
-            match self.answer_unplanned(&request, &events).boxed().await.transpose() {
+            match self.answer_repeated(&request, &events).boxed().await.transpose() {
                 None if resumed.is_none()
                     && let Some(parts) = split::parts(&request) =>
                 {
@@ -168,30 +175,14 @@ impl Scripts {
         };
         let last = match ended {
             Ok(Timestamp(timestamp)) => Event::Finished(Finished { timestamp }),
-            Err(Stop::Failed(failed)) => {
+            Err(stop) => {
+                let Some(failed) = stop.into_failure() else { return };
                 self.planner.users.log.statement_failed(identity.as_deref(), &failed);
                 Event::Failed(failed)
             }
-            Err(Stop::Cancelled(job)) => {
-                Event::Failed(cancelled(format!("job {job} was cancelled")))
-            }
-            Err(Stop::Disconnected) => return,
         };
         // The client may have disconnected.
         let _ = send(&events, last).await;
-    }
-
-    /// Answers a request if it is a lookup or an INSERT that needs no planning. Returns the timestamp of
-    /// its write, or 0.
-    async fn answer_unplanned(
-        &self,
-        request: &ExecuteRequest,
-        events: &Events,
-    ) -> Result<Option<Timestamp>, Stop> {
-        if self.answer_lookup(request, events).boxed().await? {
-            return Ok(Some(Timestamp::default()));
-        }
-        self.writes.answer_insert(request, events).boxed().await
     }
 
     /// Returns the timestamp of the script's last write, or 0.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use futures::FutureExt as _;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::IMPLICIT_VARIABLE;
@@ -34,10 +35,8 @@ impl Scripts {
         transaction: &mut Current,
         events: &Events,
     ) -> Result<Planned, Stop> {
-        let user = match resumed {
-            Some(_) => None,
-            None => self.planner.users.sender_of(request).await?,
-        };
+        let users = &self.planner.users;
+        let user = if resumed.is_some() { None } else { users.sender_of(request).await? };
         let admit = || self.statements.plannings.admit(user.as_ref());
         let _permit = resumed.is_none().then(admit).transpose()?;
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
@@ -50,7 +49,7 @@ impl Scripts {
         let mut delivered = BTreeSet::new();
         loop {
             let id = left.clone().or_else(|| transaction.get()).map(|open| open.id.clone());
-            let planning = Box::pin(self.planner.plan_after(id.as_deref(), request, resumed));
+            let planning = Box::pin(self.plan_once(id.as_deref(), request, resumed));
             let planned = if resumed.is_some() {
                 planning.await
             } else {
@@ -86,15 +85,32 @@ impl Scripts {
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
                 delivered = removed;
             }
-            let (open, is_resumed) = (transaction.get(), resumed.is_some());
-            if Box::pin(self.keep(request, &mut planned, open, is_resumed)).await? {
-                self.writes.remember_insert(request, &planned);
+            let check =
+                self.check_new_constraints(request, &planned, transaction, listing(), events);
+            let _constraints = Box::pin(check).await?;
+            let keep = self.keep(request, &mut planned, transaction.get(), resumed.is_some());
+            if keep.boxed().await? {
                 for warning in self.warnings_about_cursors(&planned) {
                     send(events, Event::Warning(warning)).await?;
                 }
                 return Ok(planned);
             }
         }
+    }
+
+    /// Plans a script with the definitions of the transaction that has this id, unless its plan is cached.
+    async fn plan_once(
+        &self,
+        transaction: Option<&str>,
+        request: &ExecuteRequest,
+        resumed: Option<&str>,
+    ) -> Result<Planned, Stop> {
+        if resumed.is_none()
+            && let Some(planned) = self.planned_from_cache(transaction, request).await
+        {
+            return Ok(planned);
+        }
+        self.planner.plan_after(transaction, request, resumed).await
     }
 
     /// Commits what a script defines, or leaves that to its transaction. Returns `false` if the script must be
@@ -135,6 +151,9 @@ impl Scripts {
         }
         // An embedded cluster resumes no jobs by itself, but its sessions need current views.
         planned.shared_catalog().inspect(|_| self.pipelines.reconcile_views());
+        planned
+            .shared_catalog()
+            .inspect(|before| self.follow_indexes(&before.catalog, planned.catalog()));
         if may_remove_privileges(planned) {
             Box::pin(self.pipelines.await_forbidden_sinks()).await;
         }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use arrow::datatypes::FieldRef;
 use futures::FutureExt as _;
-use futures::future::try_join_all;
 use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
@@ -20,12 +19,11 @@ use rainstorm_planner::users::Role;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::{map_tables, tables_of, with_small_sides_held};
-use rainstorm_timeline::{
-    Behind, Definition, Opener, Timeline, Timestamp, check_past_columns, stored_bytes,
-};
+use rainstorm_timeline::{Behind, Definition, Opener, Timeline, check_past_columns, stored_bytes};
 
 use super::ScriptRun;
 use super::pipelines::Pipelines;
+use crate::direct::{IndexedRows, in_one_partition_if_small};
 use crate::events::{Events, Stop, send, with_state};
 use crate::planning::{Planned, ScriptPlanner};
 use crate::quoting::Quoting;
@@ -36,8 +34,6 @@ use crate::table_paths;
 
 /// How often a statement looks whether a view that is being rebuilt has its new rows.
 const REBUILD_INTERVAL: Duration = Duration::from_millis(20);
-/// How long FLUSH waits for a view before it looks whether that has been rebuilt or dropped.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A session as it reads.
 #[derive(Debug, Clone)]
@@ -67,8 +63,8 @@ pub(crate) struct Read {
 pub(crate) struct Relations {
     pub(super) clock: ClockRef,
     pub(super) timeline: Arc<Opener>,
-    planner: Arc<ScriptPlanner>,
-    pipelines: Arc<Pipelines>,
+    pub(super) planner: Arc<ScriptPlanner>,
+    pub(super) pipelines: Arc<Pipelines>,
 }
 
 impl Relations {
@@ -284,10 +280,11 @@ impl ScriptRun {
     }
 
     /// Prepares queries that the leader runs, all at one timestamp. Returns the context of their
-    /// sources.
+    /// sources. `are_shown` says that the client gets their rows.
     pub(super) async fn prepare_queries(
         &self,
         queries: &mut [&mut Arc<BatchQuery>],
+        are_shown: bool,
         events: &Events,
     ) -> Result<ConnectorContext, Stop> {
         self.pin_transaction().boxed().await?;
@@ -298,6 +295,9 @@ impl ScriptRun {
         let (needs_pins, mut context) =
             (scans.iter().any(reads_files), self.context_with_sessions(&scans)?);
         let Some((timeline, read)) = self.read_scans(scans, false, events).await? else {
+            for query in queries {
+                in_one_partition_if_small(query, |_| None);
+            }
             return Ok(context);
         };
         for query in queries.iter_mut().filter(|_| needs_pins) {
@@ -307,15 +307,21 @@ impl ScriptRun {
             let rows = read.snapshots.get(scan.options.get("path")?)?;
             (!rows.relation.is_log).then(|| stored_bytes(rows))
         };
+        let mut answered = IndexedRows::default();
         for query in queries.iter_mut() {
+            answered.answer(query, are_shown, &timeline, &read.snapshots, &context).boxed().await?;
+            in_one_partition_if_small(query, |url| Some(read.snapshots.get(url)?.estimated_rows()));
             **query = Arc::new(with_small_sides_held(query, size_of).map_err(Error::of_query)?);
         }
         let (logs, others): (Vec<_>, Vec<_>) =
             read.snapshots.into_iter().partition(|(_, rows)| rows.relation.is_log);
         let ends = LogEnds(logs.into_iter().map(|(url, log)| (url, log.end_row)).collect());
         let rows = others.into_iter().map(|(url, rows)| (url, timeline.row_source(rows)));
-        context.storage =
-            context.storage.with_extension(StatementRows(rows.collect())).with_extension(ends);
+        context.storage = context
+            .storage
+            .with_extension(StatementRows(rows.collect()))
+            .with_extension(ends)
+            .with_extension(answered);
         Ok(context)
     }
 
@@ -358,66 +364,6 @@ impl ScriptRun {
         }
         Ok(tokens)
     }
-
-    /// Runs FLUSH.
-    pub(super) async fn flush(&self, events: &Events) -> Result<(), Stop> {
-        let (scripts, mut reader) = (&self.scripts, self.session.reader());
-        let timeline = scripts.timeline().await?;
-        reader.floor.raise(timeline.confirmed_now().await?);
-        let fails_if_behind = std::mem::replace(&mut reader.settings.fails_if_behind, false);
-        (reader.settings.is_strict, reader.settings.timeout) = (false, FLUSH_INTERVAL);
-        let (floor, catalog) = (reader.floor.get(), scripts.planner.catalog.snapshot().await?);
-        let served = catalog.catalog.materialized_views().filter(|(view, it)| {
-            it.served.is_some()
-                && view.draft().is_none_or(|it| !it.is_transient)
-                && !view.notifies()
-        });
-        let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
-        let waits =
-            names.iter().map(|name| scripts.relations.await_view(&timeline, name, floor, &reader));
-        for warning in try_join_all(waits).await?.into_iter().flatten() {
-            if fails_if_behind {
-                return Err(view_behind(&warning));
-            }
-            send(events, Event::Warning(warning)).await?;
-        }
-        send(events, Event::Message("FLUSH".to_owned())).await
-    }
-}
-
-impl Relations {
-    /// Waits until a view has reached a timestamp. Returns a warning if it cannot.
-    async fn await_view(
-        &self,
-        timeline: &Arc<Timeline>,
-        name: &str,
-        at: Timestamp,
-        reader: &Reader,
-    ) -> Result<Option<String>, Stop> {
-        // The views that finish first must not raise the floor of the others.
-        let reader = Reader { floor: Floor::default(), ..reader.clone() };
-        reader.floor.raise(at);
-        loop {
-            let catalog = &self.planner.catalog.snapshot().await?.catalog;
-            let view = catalog.exact_table(name).filter(|view| view.is_materialized_view());
-            let found = view.and_then(|view| Some((view.kind_of_view(), view.managed()?)));
-            let Some((kind, view)) = found else { return Ok(None) };
-            if self.read(timeline, &[view], &reader, false).await?.warning.is_none()
-                && self.pipelines.await_publication(timeline, name, catalog, at).await?
-            {
-                return Ok(None);
-            }
-            if self.pipelines.is_out_of_service(name, catalog, at) {
-                let cause = self.pipelines.refused_commit(name, catalog);
-                let cause = cause.map(|cause| format!(": {}", reader.quoting.cause(cause)));
-                return Ok(Some(format!(
-                    "{kind} '{name}' lacks some writes, because it or one of its inputs \
-                     is not running{}",
-                    cause.unwrap_or_default()
-                )));
-            }
-        }
-    }
 }
 
 /// Returns whether a directory is that of a view, or of a table of a source.
@@ -447,7 +393,7 @@ fn as_served<'a>(
 }
 
 /// Returns the error of a statement that must not read a view which is behind.
-fn view_behind(warning: &str) -> Stop {
+pub(super) fn view_behind(warning: &str) -> Stop {
     with_state(LOCK_NOT_AVAILABLE, format!("{warning}; 'read.on-timeout' is 'error'"))
 }
 

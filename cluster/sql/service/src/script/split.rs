@@ -1,7 +1,8 @@
 //! Runs a script statement by statement if it changes definitions and controls a transaction.
 //!
 //! Any other script is planned as a whole. Here the definitions that a statement sees depend on whether the
-//! earlier ones have been rolled back.
+//! earlier ones have been rolled back. A script that adds a unique index is split too, because that index
+//! is checked against the rows of the earlier statements.
 
 use std::sync::Arc;
 
@@ -20,17 +21,29 @@ pub(super) fn parts(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
         return None;
     }
     let statements = StatementText::split(text).ok().filter(|all| all.len() > 1)?;
-    (statements.iter().any(controls) && statements.iter().any(StatementText::defines))
-        .then_some(statements)
+    (statements.iter().any(controls) && statements.iter().any(StatementText::defines)
+        || statements.iter().any(adds_unique_index))
+    .then_some(statements)
 }
 
 /// Returns whether a text is worth tokenizing.
 fn may_control(text: &str) -> bool {
-    const WORDS: [&str; 7] = ["begin", "start", "commit", "end", "rollback", "abort", "savepoint"];
+    const WORDS: [&str; 9] =
+        ["begin", "start", "commit", "end", "rollback", "abort", "savepoint", "unique", "alter"];
     text.trim_end().trim_end_matches(';').contains(';')
         && text
             .split(|character: char| !character.is_ascii_alphabetic())
             .any(|word| WORDS.iter().any(|known| word.eq_ignore_ascii_case(known)))
+}
+
+fn adds_unique_index(statement: &StatementText) -> bool {
+    use Keyword::{ALTER, CREATE, PRIMARY, UNIQUE};
+    let mut words = (0..statement.tokens().count()).map(|position| statement.keyword(position));
+    match statement.keyword(0) {
+        CREATE => statement.keyword(1) == UNIQUE,
+        ALTER => words.any(|word| matches!(word, UNIQUE | PRIMARY)),
+        _ => false,
+    }
 }
 
 fn controls(statement: &StatementText) -> bool {

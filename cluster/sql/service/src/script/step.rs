@@ -179,7 +179,7 @@ impl ScriptRun {
     ) -> Result<(), Stop> {
         let connectors = {
             let mut queries = [&mut query];
-            self.waiting(timeout, events, self.prepare_queries(&mut queries, events).boxed())
+            self.waiting(timeout, events, self.prepare_queries(&mut queries, true, events).boxed())
                 .await?
         };
         let name = self.named.then_some(self.name.as_str());

@@ -31,7 +31,12 @@ impl ScriptRun {
         let relation = subscription.view.managed();
         let relation = relation.ok_or_else(|| Error::Internal("a view has no rows".to_owned()))?;
         let context = self.scripts.node.connectors.clone();
-        let subscriber = Subscriber::new(subscription, relation, zone, context, events.clone());
+        let turns = (
+            Arc::clone(&self.scripts.turns),
+            self.session.user.as_ref().map(|user| user.identity.clone()),
+        );
+        let subscriber =
+            Subscriber::new(subscription, relation, zone, context, events.clone(), turns);
         let (scripts, reader) = (Arc::clone(&self.scripts), self.session.reader());
         let work =
             on_new_thread(async move { Ok(Box::pin(scripts.serve(subscriber, &reader)).await) });

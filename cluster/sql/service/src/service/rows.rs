@@ -8,12 +8,13 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::ipc::reader::StreamReader;
+use futures::TryStreamExt as _;
+use futures::stream::BoxStream;
 use rainstorm_core::time::{Zone, take_shown_zone};
 use rainstorm_core::{Error, row_kinds};
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress, Rows, RowsStarted};
-use tonic::Streaming;
 
 use super::dropped_rows::dropped_row_notes;
 use super::error::{Result, StatementError};
@@ -21,7 +22,7 @@ use super::leader::Leader;
 pub(super) use crate::answer::schema_of;
 use crate::answer::{FinalRows, PendingRows, split_weights};
 use crate::answer::{ORIGIN, position_text};
-use crate::script::write::Inserted;
+use crate::script::write::Written;
 
 /// The columns of a result.
 #[derive(Debug, Clone)]
@@ -79,8 +80,12 @@ pub struct Execution {
     timestamp: u64,
 }
 
+/// The events of a statement. The lock only makes a stream of this process `Sync`.
+pub(super) type EventStream =
+    tokio::sync::Mutex<BoxStream<'static, std::result::Result<ExecuteEvent, tonic::Status>>>;
+
 struct Events {
-    stream: Streaming<ExecuteEvent>,
+    stream: EventStream,
     leader: Leader,
     text: BoundText,
 }
@@ -97,7 +102,7 @@ struct OpenResult {
 }
 
 impl Execution {
-    pub(super) fn new(stream: Streaming<ExecuteEvent>, leader: Leader, text: BoundText) -> Self {
+    pub(super) fn new(stream: EventStream, leader: Leader, text: BoundText) -> Self {
         Self { events: Some(Events { stream, leader, text }), ..Self::default() }
     }
 
@@ -106,8 +111,8 @@ impl Execution {
         Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
     }
 
-    /// Returns an INSERT that has finished.
-    pub(super) fn of_insert(Inserted { count, message, at }: Inserted) -> Self {
+    /// Returns a write that has finished.
+    pub(super) fn of_write(Written { count, message, at }: Written) -> Self {
         let progress = Progress { rows_out: count, ..Progress::default() };
         Self { progress, messages: vec![message], timestamp: at.0, ..Self::default() }
     }
@@ -128,14 +133,6 @@ impl Execution {
         let rows = RecordBatch::try_new(Arc::clone(&columns.schema), vec![value])?;
         self.ready.extend([Output::Columns(columns), Output::Rows(rows)]);
         Ok(self)
-    }
-
-    /// Returns the result of a statement that has finished with one batch and no warning.
-    pub(super) fn only_batch(&self) -> Option<(Columns, RecordBatch)> {
-        match self.ready.iter().collect::<Vec<_>>()[..] {
-            [Output::Columns(columns), Output::Rows(rows)] => Some((columns.clone(), rows.clone())),
-            _ => None,
-        }
     }
 
     /// Returns the confirmations since the last call.
@@ -186,7 +183,7 @@ impl Execution {
     /// Waits for the next event.
     pub(super) async fn receive(&mut self) -> Result<()> {
         let Some(Events { stream, leader, text }) = &mut self.events else { return Ok(()) };
-        let event = leader.call(stream.message()).await?;
+        let event = leader.call(stream.get_mut().try_next()).await?;
         match event.ok_or_else(|| leader.lost("it closed the result stream".to_owned()))?.event {
             Some(Event::Failed(failed)) => return Err(StatementError::of_statement(failed, text)),
             Some(Event::Warning(warning)) => self.ready.push_back(Output::Warning(warning)),

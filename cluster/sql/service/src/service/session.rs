@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field};
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
@@ -30,12 +29,14 @@ use super::error::{Result, StatementError};
 use super::leader::{Leader, Leaders};
 use super::login::login_of;
 use super::rows::{Columns, Execution, schema_of};
-use super::statement_kinds::{has_keyword, is_constant, may_be_unbounded, may_change_session};
+use super::statement_kinds::{has_keyword, is_control, may_be_unbounded, may_change_session};
 use crate::planning::JOB_NAME;
+use crate::script::Scripts;
 use crate::session::clients::{POSTGRES_VARIABLE, Protocol};
 use crate::session::floors::CLIENT_VARIABLE;
 use crate::users::Identity;
 use crate::{job_names, sql_state};
+use futures::StreamExt as _;
 
 /// How long a statement waits for a leader.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -61,8 +62,6 @@ pub struct Session {
     is_unsaved: bool,
     /// The leader that has the session, if any.
     opened_at: Option<Leader>,
-    /// The last query of literals, with its answer. Pools send one to check each connection.
-    pub(super) constant: Option<(String, Columns, RecordBatch)>,
     /// The id of its implicit transaction, and the request that keeps that open.
     pub(super) implicit: Option<(String, Execution)>,
 }
@@ -78,7 +77,6 @@ impl Session {
             saved: SessionState::default(),
             is_unsaved: false,
             opened_at: None,
-            constant: None,
             implicit: None,
         }
     }
@@ -221,7 +219,7 @@ impl Session {
         statement: &StatementText,
         values: &[Value],
     ) -> Result<Execution> {
-        if let Some(answered) = self.repeat_lookup(statement, values).await {
+        if let Some(answered) = self.repeat(statement, values).await {
             return answered;
         }
         // A lookup does not pay for copying this large future.
@@ -233,12 +231,6 @@ impl Session {
         statement: &StatementText,
         values: &[Value],
     ) -> Result<Execution> {
-        if let Some(answered) = Box::pin(self.repeat_insert(statement, values)).await {
-            return answered;
-        }
-        if let Some(answered) = self.repeat_constant(statement).await {
-            return Ok(answered);
-        }
         let (text, first) = (statement.bind(values)?, statement.keyword(0));
         let leader = self.leader().await?;
         if may_be_unbounded(statement) && self.plan(&leader, &text).await?.writes_unbounded {
@@ -250,14 +242,13 @@ impl Session {
         }
         let changes_session = may_change_session(statement);
         self.is_unsaved = changes_session;
-        let mut execution = start(leader.clone(), self.request_to_run(&text.text), text).await?;
-        if is_constant(statement) {
-            execution.finish().await?;
-            let answer = execution.only_batch();
-            self.constant = answer.map(|(columns, rows)| (statement.text().into(), columns, rows));
-        }
+        let request = self.request_to_run(&text.text);
+        let mut execution =
+            match self.leaders.local().filter(|_| changes_session && is_control(statement)) {
+                Some(scripts) => start_here(scripts, leader.clone(), request, text),
+                None => start(leader.clone(), request, text).await?,
+            };
         if changes_session {
-            self.constant = None;
             let finished = execution.finish().await;
             let saved = self.save(&leader).await;
             finished.and(saved)?;
@@ -403,12 +394,24 @@ impl Session {
     }
 
     /// Returns the leader without a call, if it is this process and has the session as it was saved.
-    pub(super) fn local_leader(&self) -> Option<Leader> {
-        self.leaders.local()?.planner.sessions.get(&self.name)?;
-        self.opened_at.clone().filter(|leader| !self.is_unsaved && leader.is_current())
+    fn local_leader(&self) -> Option<Leader> {
+        self.leaders.local().filter(|scripts| self.is_open_at(scripts)).and(self.opened_at.clone())
+    }
+
+    /// Returns whether the leader in this process has the session as it was saved.
+    pub(super) fn is_open_at(&self, scripts: &Scripts) -> bool {
+        !self.is_unsaved
+            && self.opened_at.as_ref().is_some_and(Leader::is_current)
+            && scripts.planner.sessions.get(&self.name).is_some()
     }
 
     async fn save(&mut self, leader: &Leader) -> Result<()> {
+        if let Some(state) =
+            self.leaders.local().and_then(|scripts| scripts.planner.sessions.get(&self.name))
+        {
+            (self.saved, self.is_unsaved) = (state.copy(), false);
+            return Ok(());
+        }
         let (mut client, session) = (sessions(leader), self.name.clone());
         let reply = leader.call(client.get_session(GetSessionRequest { session })).await?;
         (self.saved, self.is_unsaved) = (reply.into_inner(), false);
@@ -437,7 +440,19 @@ pub(super) async fn start(
     let mut client =
         ClientClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let stream = leader.call(client.execute(request)).await?.into_inner();
-    Ok(Execution::new(stream, leader, text))
+    Ok(Execution::new(stream.boxed().into(), leader, text))
+}
+
+/// Like [`start`], without a call, for a short statement while this process leads.
+pub(super) fn start_here(
+    scripts: Arc<Scripts>,
+    leader: Leader,
+    request: ExecuteRequest,
+    text: BoundText,
+) -> Execution {
+    let runtime = scripts.runtime.clone();
+    let _entered = runtime.enter();
+    Execution::new(scripts.start_request(request).into(), leader, text)
 }
 
 fn not_run(reason: &str) -> StatementError {

@@ -4,19 +4,10 @@ use rainstorm_planner::prepared::StatementText;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-/// The longest query of literals whose answer is kept.
-const CONSTANT_BYTES_MAX: usize = 256;
-
-/// Returns whether a statement selects nothing but numbers and strings.
-pub(super) fn is_constant(statement: &StatementText) -> bool {
-    let is_literal = |(index, token): (usize, &Token)| {
-        matches!(token, Token::Number(..) | Token::SingleQuotedString(_) | Token::Comma)
-            || statement.keyword(index) == Keyword::AS
-            || statement.keyword(index - 1) == Keyword::AS
-    };
-    statement.keyword(0) == Keyword::SELECT
-        && statement.text().len() <= CONSTANT_BYTES_MAX
-        && statement.tokens().enumerate().skip(1).all(is_literal)
+/// Returns whether a statement begins or ends a transaction.
+pub(super) fn is_control(statement: &StatementText) -> bool {
+    use Keyword::{ABORT, BEGIN, COMMIT, END, ROLLBACK, START};
+    matches!(statement.keyword(0), BEGIN | START | COMMIT | END | ROLLBACK | ABORT)
 }
 
 /// Returns whether a statement may change the settings or the temporary objects of its session. Such

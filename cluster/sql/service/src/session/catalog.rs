@@ -403,11 +403,16 @@ fn check_storable(
     form: Form,
     needs_record: bool,
 ) -> Result<()> {
-    let mut tables = changes.iter().filter_map(|(_, name, _)| catalog.exact_table(name));
+    let tables = changes.iter().filter_map(|(_, name, _)| catalog.exact_table(name));
+    let mut indexes = tables.clone().flat_map(|table| &table.attributes.indexes);
     let feature = if needs_record {
         "a transaction that changes both definitions and rows"
-    } else if form != Form::Typed && tables.any(|table| table.constraints.is_append_only) {
+    } else if form != Form::Typed && tables.clone().any(|table| table.constraints.is_append_only) {
         "APPEND ONLY"
+    } else if form != Form::Typed
+        && indexes.any(|index| index.unique.is_some() || !index.included.is_empty())
+    {
+        "an index with UNIQUE or INCLUDE"
     } else {
         return Ok(());
     };

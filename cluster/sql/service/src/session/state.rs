@@ -26,6 +26,18 @@ pub(crate) struct SessionState {
     pub(crate) settings: Settings,
 }
 
+impl SessionState {
+    /// Returns the copy that a client keeps.
+    pub(crate) fn copy(&self) -> rainstorm_proto::session::SessionState {
+        let changed =
+            self.settings.changed().map(|(key, value)| (key.to_owned(), value.to_owned()));
+        rainstorm_proto::session::SessionState {
+            temporary_objects: rainstorm_planner::to_script(&self.temporary),
+            settings: changed.chain(self.settings.prepared_statements()).collect(),
+        }
+    }
+}
+
 /// All sessions of a master.
 #[derive(Debug)]
 pub(crate) struct Sessions(Mutex<Table>);
@@ -51,6 +63,13 @@ impl Sessions {
     /// Returns the state of a session, if it has any here.
     pub(crate) fn get(&self, name: &str) -> Option<Arc<SessionState>> {
         lock(&self.0).open.get(name).cloned()
+    }
+
+    /// Like [`begin`](Self::begin), but returns `None` for an evicted session, and leaves its error to that.
+    pub(crate) fn get_or_new(&self, name: &str) -> Option<Arc<SessionState>> {
+        let mut table = lock(&self.0);
+        let open = table.open.get(name).cloned();
+        open.or_else(|| (!table.evicted.contains(name)).then(Arc::default))
     }
 
     /// Returns the state that a statement of the session starts from.

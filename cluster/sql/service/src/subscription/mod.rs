@@ -1,6 +1,7 @@
 //! SUBSCRIBE: sends the rows of a managed relation, and then its changes.
 //!
 //! - `output`: sends rows, changes and progress
+//! - `turns`: bounds the memory of those that read files
 //! - `router`: wakes a subscriber only for the changes of its keys
 //! - `shape`, `net`: select the rows and columns, and pair the changes
 
@@ -8,6 +9,7 @@ pub(crate) mod net;
 mod output;
 mod router;
 mod shape;
+mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,7 @@ pub(crate) use self::output::Subscriber;
 use self::router::Route;
 pub(crate) use self::router::Routers;
 use self::shape::Shape;
+pub(crate) use self::turns::Turns;
 use crate::events::Stop;
 use crate::session::catalog::SharedCatalog;
 

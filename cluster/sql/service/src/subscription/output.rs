@@ -20,12 +20,17 @@ use rainstorm_timeline::{Definition, Timeline, Timestamp, past_difference};
 
 use super::net::{MEMORY_HOLDER, NetChanges, failed};
 use super::shape::Shape;
+use super::turns::{Turn, Turns};
 use crate::answer::{ORIGIN, position_text};
 use crate::events::{Events, Stop, rows_started, send, send_rows};
 use crate::key_order::sorted_if_few;
 
 /// How long a subscriber may take to accept one batch once its buffers are full.
 const SEND_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a subscriber waits for its turn before it is told why.
+const TURN_PATIENCE: Duration = Duration::from_secs(5);
+/// A snapshot of so many rows needs no turn.
+const FEW_ROWS: u64 = 256;
 /// The `op` of a row that marks its timestamp as complete.
 const PROGRESS: &str = "progress";
 
@@ -42,6 +47,9 @@ pub(crate) struct Subscriber {
     pub(crate) origin: String,
     pub(super) shape: Shape,
     zone: Zone,
+    turns: Arc<Turns>,
+    /// The identity of its user.
+    user: Option<String>,
 }
 
 impl Subscriber {
@@ -51,9 +59,20 @@ impl Subscriber {
         zone: Zone,
         context: ConnectorContext,
         events: Events,
+        (turns, user): (Arc<Turns>, Option<String>),
     ) -> Self {
         let shape = Shape::new(&subscription, &relation, true);
-        Self { subscription, relation, context, events, origin: String::new(), shape, zone }
+        Self {
+            subscription,
+            relation,
+            context,
+            events,
+            origin: String::new(),
+            shape,
+            zone,
+            turns,
+            user,
+        }
     }
 
     /// Moves to another version of its relation. Fails unless that has the columns that it reads. A version
@@ -111,6 +130,8 @@ impl Subscriber {
         time: u64,
         snapshot: Snapshot,
     ) -> Result<(), Stop> {
+        let is_whole = self.shape.only_key(&snapshot.relation).is_none();
+        let _turn = self.turn(is_whole && snapshot.estimated_rows() > FEW_ROWS).await?;
         let rows = if snapshot.relation.is_log {
             read_log(&snapshot, &self.context)
         } else if let Some(key) = self.shape.only_key(&snapshot.relation) {
@@ -123,11 +144,28 @@ impl Subscriber {
         self.send_insertions(time, rows.map_ok(Batch::insert).boxed()).await.map(drop)
     }
 
+    /// Waits for a turn to read files, if it needs one.
+    async fn turn(&self, is_needed: bool) -> Result<Option<Turn>, Stop> {
+        if !is_needed {
+            return Ok(None);
+        }
+        let mut turn = Box::pin(self.turns.take(self.user.as_deref()));
+        tokio::select! {
+            biased;
+            turn = &mut turn => return Ok(Some(turn)),
+            () = self.context.clock.sleep(TURN_PATIENCE) => {}
+        }
+        let warning = "the subscription waits for memory, which other subscribers hold until they have read their rows";
+        send(&self.events, Event::Warning(warning.to_owned())).await?;
+        Ok(Some(turn.await))
+    }
+
     /// Sends the sum of some parts: the deletions, and then the other changes by key. Returns whether
     /// there were any.
     pub(crate) async fn send_changes(&self, time: u64, parts: Vec<Part>) -> Result<bool, Stop> {
         let has_retractions = parts.iter().any(Part::has_retractions);
         let is_inline = parts.iter().all(|part| matches!(part, Part::Rows(_)));
+        let _turn = self.turn(!is_inline).await?;
         if has_retractions && is_inline {
             // A filter by key leaves few rows to sum.
             let parts = stream::iter(parts).flat_map({

@@ -35,6 +35,12 @@ impl TableEvent {
         changes.rows.get_array_memory_size() + size_of_val(changes.transactions.as_slice())
     }
 
+    /// Returns whether it begins with a row that has a new key, and takes values from the row before it.
+    pub(super) fn continues_update(&self) -> bool {
+        let Self::Changes(changes) = self else { return false };
+        changes.incomplete.first().is_some_and(|first| first.row == 0 && first.moved_to.is_some())
+    }
+
     pub(super) fn transactions(&self) -> &[TransactionId] {
         match self {
             Self::Changes(changes) => &changes.transactions,

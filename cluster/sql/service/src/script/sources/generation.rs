@@ -11,25 +11,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::{BooleanArray, RecordBatch};
-use futures::TryStreamExt as _;
 use rainstorm_base::format::Format;
 use rainstorm_catalog::{GenerationId, TableDefinition};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::upstream::{Copy, KeyRange, Subscription, Upstream};
+use rainstorm_core::connector::upstream::{KeyRange, Subscription, Upstream};
 use rainstorm_core::{Error, Result};
-use rainstorm_relation::{Part, PartWriter, Snapshot, conform};
+use rainstorm_relation::{Part, PartWriter, Snapshot};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, Id};
 
 use super::changes::{Resolved, TableEvent, resolve, rewritten, since_truncation, whole_rows};
+use super::ranges::{Copied, RANGE_ROWS, read_range};
 use super::status::Progress;
+use rainstorm_timeline::with_uncommitted;
 
 const FORMAT: Format = Format::new("mirrored table", 1);
-/// The rows of one range.
-const RANGE_ROWS: usize = 20_000;
-
 /// What the timeline stores about a generation.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -62,18 +60,6 @@ struct Copying {
     has_changes: bool,
 }
 
-/// Rows that have been read from the database.
-pub(super) struct Copied {
-    range: KeyRange,
-    /// Those of a table with a key.
-    rows: Vec<RecordBatch>,
-    /// Those of a table without.
-    parts: Vec<Part>,
-    last_key: Option<String>,
-    includes: Box<dyn Fn(&str) -> bool + Send + Sync>,
-    end: String,
-}
-
 /// The task that reads a range. Dropping it ends the task.
 struct Request(AbortHandle);
 
@@ -92,6 +78,8 @@ struct Reading {
     /// Whether a range has been read, so that the events before `recent` are known to be visible.
     has_begun: bool,
     copied: Option<Copied>,
+    /// The rows of the next range, once one has been read.
+    range_rows: Option<usize>,
     /// The rows that the request in progress has read.
     rows: Arc<AtomicU64>,
 }
@@ -228,7 +216,10 @@ impl Generation {
         let Phase::Copying(copying) = &self.state.phase else { return None };
         let range = match copying.doubtful.first() {
             _ if self.relation.key.is_empty() => KeyRange::All,
-            _ if !copying.has_all_ranges => KeyRange::After(copying.after.clone(), RANGE_ROWS),
+            _ if !copying.has_all_ranges => {
+                let rows = self.reading.as_ref().and_then(|reading| reading.range_rows);
+                KeyRange::After(copying.after.clone(), rows.unwrap_or(RANGE_ROWS))
+            }
             doubtful => KeyRange::Key(doubtful?.clone()),
         };
         let reading = self.reading.get_or_insert_default();
@@ -237,25 +228,20 @@ impl Generation {
         }
         let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
         let (has_begun, count) = (reading.has_begun, Arc::clone(&reading.rows));
-        let (relation, mut writer) =
-            (Arc::clone(&self.relation), PartWriter::new(&self.relation, context));
+        let (relation, context) = (Arc::clone(&self.relation), context.clone());
         Some(async move {
             if !has_begun {
                 upstream.await_visibility(&subscription).await?;
             }
-            let Copy { rows: mut batches, includes, end } =
-                upstream.copy(&subscription, range.clone()).await?;
-            let (mut rows, mut last_key) = (Vec::new(), None);
-            while let Some(batch) = batches.try_next().await? {
-                count.fetch_add(batch.rows.num_rows() as u64, Ordering::Relaxed);
-                last_key = batch.last_key;
-                match conform(&batch.rows, &relation.schema)? {
-                    batch if range == KeyRange::All => writer.push(Batch::insert(batch)).await?,
-                    batch => rows.push(batch),
-                }
-            }
-            Ok(Copied { range, rows, parts: writer.finish().await?, last_key, includes, end })
+            read_range(&*upstream, &subscription, range, (&relation, &context), &count).await
         })
+    }
+
+    /// Makes its next commit begin with the changes of a transaction that has spilled.
+    pub(super) fn add_spilled(&mut self, parts: Vec<Part>) {
+        if !self.is_stopped() {
+            self.parts.extend(parts);
+        }
     }
 
     pub(super) fn note_task(&mut self, task: AbortHandle) {
@@ -272,6 +258,7 @@ impl Generation {
 
     pub(super) fn receive(&mut self, copied: Copied) {
         if let Some(reading) = &mut self.reading {
+            reading.range_rows = Some(copied.next_rows);
             (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
         }
     }
@@ -286,8 +273,15 @@ impl Generation {
         let mut parts = std::mem::take(&mut self.parts);
         match &self.state.phase {
             Phase::Consistent if !events.is_empty() => {
-                let resolved =
-                    resolve(timeline, &self.rows(timeline).await?, &events, context).await?;
+                let mut rows = self.rows(timeline).await?;
+                if !parts.is_empty() {
+                    rows = with_uncommitted(rows, parts.clone());
+                }
+                let resolved = resolve(timeline, &rows, &events, context).await?;
+                // A transaction is committed whole, or not at all.
+                if resolved.lacks_a_row {
+                    parts.clear();
+                }
                 parts.extend(self.accept(resolved));
             }
             Phase::Copying(_) if self.relation.key.is_empty() => {

@@ -1,6 +1,5 @@
 //! The task of one shared source. It follows the log, and commits all its tables at once.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::changes::TableEvent;
-use super::generation::Copied;
+use super::open::{OpenTransaction, TRANSACTION_MIB, held_bytes_max};
+use super::ranges::Copied;
 use super::status::{Source, Status};
 use super::tables::Tables;
 use super::transactions::Transactions;
@@ -32,10 +32,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// A commit takes no further transactions once it has this many rows.
 const COMMIT_ROWS: usize = 50_000;
-/// How much memory the changes of one transaction may take. The table with most of them is then copied
-/// again instead.
-const TRANSACTION_MIB: usize = 128;
-
 const DETACHED: &str = "the restore of a backup has stopped it, because the original cluster may still \
     use its replication slot; ALTER SOURCE … SET with any of its options resumes it";
 
@@ -206,29 +202,6 @@ struct Mirror {
     is_connected: bool,
 }
 
-/// The events since the last end of the log.
-#[derive(Default)]
-struct OpenTransaction {
-    events: Vec<(Key, TableEvent)>,
-    bytes: usize,
-}
-
-impl OpenTransaction {
-    fn push(&mut self, key: Key, event: TableEvent) {
-        self.bytes += event.memory_bytes();
-        self.events.push((key, event));
-    }
-
-    /// Returns the generation with the largest share, if the transaction is too large.
-    fn overflowing(&self) -> Option<Key> {
-        let mut shares = BTreeMap::<Key, usize>::new();
-        for (key, event) in (self.bytes > TRANSACTION_MIB << 20).then_some(&self.events)? {
-            *shares.entry(*key).or_default() += event.memory_bytes();
-        }
-        shares.into_iter().max_by_key(|(_, bytes)| *bytes).map(|(key, _)| key)
-    }
-}
-
 impl Mirror {
     /// Follows the log until an error.
     async fn follow(&mut self) -> Result<()> {
@@ -299,6 +272,11 @@ impl Mirror {
                         self.commit().await?;
                         return self.tables.revise(key, revision).await;
                     }
+                    if self.open.should_spill() {
+                        is_due = self.commit().await?;
+                        let context = &self.pipelines.node.connectors;
+                        Box::pin(self.open.spill(&mut self.tables.generations, &self.timeline, context)).await?;
+                    }
                     if let Some(key) = self.open.overflowing() {
                         return self.copy_instead(key).await;
                     }
@@ -353,7 +331,8 @@ impl Mirror {
                     let now_ms = || Some(self.pipelines.node.clock.now_ms());
                     *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
                     bytes += self.open.bytes;
-                    for (key, event) in std::mem::take(&mut self.open).events {
+                    let OpenTransaction { events, spilled, .. } = std::mem::take(&mut self.open);
+                    for (key, event) in events {
                         self.events.last.entry(key).or_default().push(event);
                     }
                     for (table, state) in states {
@@ -361,6 +340,15 @@ impl Mirror {
                             .generations
                             .entry(key(table)?)
                             .and_modify(|it| it.set_connector_state(state));
+                    }
+                    if !spilled.is_empty() {
+                        for (key, parts) in spilled {
+                            self.tables
+                                .generations
+                                .entry(key)
+                                .and_modify(|table| table.add_spilled(parts));
+                        }
+                        return Ok(None);
                     }
                     // A history must have a row that one transaction adds and the next removes.
                     let mut changed =
@@ -373,7 +361,7 @@ impl Mirror {
                 }
                 LogEvent::Revised(table, revision) => return Ok(Some((key(table)?, revision))),
             }
-            let has_room = rows < COMMIT_ROWS && bytes + self.open.bytes <= TRANSACTION_MIB << 20;
+            let has_room = rows < COMMIT_ROWS && bytes + self.open.bytes <= held_bytes_max();
             match has_room.then(|| log.next().now_or_never()).flatten() {
                 Some(next) => event = next?,
                 None => return Ok(None),

@@ -18,6 +18,8 @@ mod generation;
 pub(crate) mod health;
 mod messages;
 mod mirror;
+mod open;
+mod ranges;
 pub(super) mod status;
 mod steps;
 mod tables;

@@ -17,8 +17,9 @@ use rainstorm_planner::Planner;
 use rainstorm_timeline::Timeline;
 use tokio::task::{Id, JoinSet};
 
-use super::generation::{Copied, Generation};
+use super::generation::Generation;
 use super::mirror::delete;
+use super::ranges::Copied;
 use crate::script::pipelines::Pipelines;
 use crate::script::views::hand_over;
 

@@ -73,7 +73,7 @@ impl Transactions {
 }
 
 /// Applies events to a consistent table that also has `earlier` changes, and adds the result to those.
-async fn write_of(
+pub(super) async fn write_of(
     table: &mut Generation,
     events: &[TableEvent],
     earlier: &mut Vec<Part>,

@@ -37,7 +37,7 @@ impl Alterations {
     }
 
     /// Notes a commit, before it releases the locks of these tables.
-    pub(super) fn note(&self, urls: Vec<String>) {
+    pub(in crate::script) fn note(&self, urls: Vec<String>) {
         let Numbered { count, last } = &mut *lock(&self.0);
         *count += 1;
         last.extend(urls.into_iter().map(|url| (url, *count)));

@@ -169,7 +169,7 @@ async fn commit_definitions(
                 _ => deferred.push(step.clone()),
             }
         }
-        let altered = altered_tables(&own.base.catalog, &catalog);
+        let (altered, merged) = (altered_tables(&own.base.catalog, &catalog), catalog.clone());
         let altered = altered.iter().map(|table| table.url().to_owned()).collect();
         // From here on the outcome may be unknown, so a rollback must not delete the new tables.
         lock(&transaction.definitions).iter_mut().for_each(|own| own.created.clear());
@@ -191,6 +191,7 @@ async fn commit_definitions(
             .map_err(commit_failed)?
         {
             scripts.pipelines.reconcile_views();
+            scripts.follow_indexes(&own.base.catalog, &merged);
             return Ok(deferred);
         }
     }

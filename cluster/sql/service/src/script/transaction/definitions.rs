@@ -45,7 +45,9 @@ pub(super) fn conflict_error(conflict: &Conflict) -> Stop {
 pub(super) fn altered_tables(before: &Catalog, after: &Catalog) -> Vec<Arc<Definition>> {
     let is_kept = |old: &TableDefinition, storage: &Arc<Definition>| {
         after.exact_table(&old.name).is_some_and(|new| {
-            new.constraints == old.constraints && storage_of(new).as_ref() == Some(storage)
+            new.constraints == old.constraints
+                && new.unique_indexes().eq(old.unique_indexes())
+                && storage_of(new).as_ref() == Some(storage)
         })
     };
     let changed = changed_tables(before, after).into_iter();

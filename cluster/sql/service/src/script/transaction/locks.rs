@@ -240,6 +240,21 @@ impl Owner {
         lock(&self.all.graph).rows.contains_key(&table)
     }
 
+    /// Returns the number of rows of a table that other owners have locked.
+    pub(in crate::script) fn rows_of_others(&self, table: TableId) -> usize {
+        let graph = lock(&self.all.graph);
+        graph
+            .rows
+            .get(&table)
+            .map_or(0, |rows| rows.values().filter(|holder| **holder != self.id).count())
+    }
+
+    /// Returns for each row whether no other owner has locked it.
+    pub(in crate::script) fn are_free(&self, table: TableId, keys: &[u64]) -> Vec<bool> {
+        let graph = lock(&self.all.graph);
+        keys.iter().map(|key| graph.is_available(self.id, Lock::Row(table, *key))).collect()
+    }
+
     /// Returns a lock for which a writer of all rows of a table would have to wait, if there is one.
     pub(super) fn obstacle(&self, table: TableId) -> Option<Lock> {
         let graph = lock(&self.all.graph);

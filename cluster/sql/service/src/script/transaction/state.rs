@@ -200,10 +200,6 @@ impl Transaction {
         }
     }
 
-    pub(in crate::script) fn has_changed(&self, url: &str) -> bool {
-        lock(&self.state).changes.contains_key(url)
-    }
-
     pub(super) fn changed_tables(&self) -> Vec<Arc<Definition>> {
         lock(&self.state).changes.values().map(|own| Arc::clone(&own.table)).collect()
     }

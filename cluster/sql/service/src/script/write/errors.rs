@@ -44,7 +44,7 @@ pub(in crate::script) fn commit_failed(error: Error) -> Stop {
     }
 }
 
-/// `key` is the result of [`key_text`], if the key is known.
+/// `key` is the result of [`values_text`], if the key is known.
 pub(super) fn duplicate_key(table: &Definition, key: Option<String>) -> Stop {
     let key = key.unwrap_or_else(|| format!("({})", table.key_names().join(", ")));
     let message = format!("duplicate key {key} violates the primary key of table '{}'", table.name);
@@ -60,9 +60,11 @@ pub(super) fn affected_twice(table: &Definition, key: &str) -> Stop {
     with_state(sql_state::CARDINALITY_VIOLATION, message)
 }
 
-/// Formats one of some keys, as in `(id)=(7)`.
-pub(super) fn key_text(table: &Definition, keys: &RecordBatch, row: usize) -> String {
-    format!("({})=({})", table.key_names().join(", "), row_text(keys, row))
+/// Formats a row of some columns with their names, as in `(email)=(a@b)`.
+pub(super) fn values_text(values: &RecordBatch, row: usize) -> String {
+    let names: Vec<_> =
+        values.schema_ref().fields().iter().map(|field| field.name().as_str()).collect();
+    format!("({})=({})", names.join(", "), row_text(values, row))
 }
 
 /// Formats a row, and truncates long values.

@@ -4,17 +4,21 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use futures::TryStreamExt as _;
+use arrow::compute::filter_record_batch;
+use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::Result;
 use rainstorm_core::batch::columns::normalise;
-use rainstorm_core::hash::hash_columns;
+use rainstorm_core::hash::{hash_bytes, hash_columns};
 use rainstorm_planner::transaction::LockMode;
-use rainstorm_planner::write::WriteKind;
+use rainstorm_planner::write::{ChangeQuery, OnLocked, WriteKind, WritePlan};
 use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::WrittenRows;
 
 use super::changes::Collected;
+use super::errors::failed;
 use super::keys::{chunks, keys_of};
+use super::queries::Rows;
+use super::unique::values_of;
 use super::writer::Writer;
 use crate::events::{Stop, with_state};
 use crate::script::transaction::locks::{Lock, TableId};
@@ -63,24 +67,88 @@ impl Writer {
             let bytes: u64 = removed.iter().chain(added).map(Part::bytes).sum();
             check_size(bytes as usize, self.bytes_max())?;
         }
-        // Without a key, a new row conflicts with none. The first column stands for an existing row,
-        // because it stays the same when columns are added.
-        let (columns, added) =
-            if table.key.is_empty() { (&[0][..], &[][..]) } else { (&table.key[..], added) };
-        let mut batches = chunks(table, &[removed, added].concat(), &self.queries.context);
-        while let Some(rows) = batches.try_next().await? {
-            if let Some(row) = self.locks.claim(id, &hashes(&rows, columns.iter().copied())?, keeps)
-            {
-                return Ok(Some(row));
+        // Without a key, a new row conflicts only through its unique values.
+        let is_free = table.key.is_empty() && self.plan.unique.is_empty();
+        for (parts, is_new) in [(removed, false), (if is_free { &[] } else { added }, true)] {
+            let mut batches = chunks(table, parts, &self.queries.context);
+            while let Some(rows) = batches.try_next().await? {
+                let mut claimed = self.unique_hashes(&rows)?;
+                if !is_new || !table.key.is_empty() {
+                    claimed.extend(self.row_hashes(&rows)?);
+                }
+                if let Some(row) = self.locks.claim(id, &claimed, keeps) {
+                    return Ok(Some(row));
+                }
             }
         }
         Ok(None)
     }
 
+    /// Returns the locks of existing rows. Without a key, the first column stands for a row, because it stays
+    /// the same when columns are added.
+    fn row_hashes(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
+        let key = &self.plan.table.key;
+        hashes(rows, if key.is_empty() { &[0] } else { &key[..] }.iter().copied())
+    }
+
+    /// Returns the locks of the values that rows have in the unique indexes.
+    pub(super) fn unique_hashes(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
+        let mut all = Vec::new();
+        for index in self.plan.unique.iter().filter(|_| self.plan.kind != WriteKind::Lock) {
+            let values = values_of(rows, &index.columns)?;
+            // Tables that share their rows name their indexes differently.
+            let salt = hash_bytes(
+                &index.columns.iter().flat_map(|column| column.to_le_bytes()).collect::<Vec<_>>(),
+            );
+            all.extend(
+                hashes(&values, 0..values.num_columns())?.into_iter().map(|hash| hash ^ salt),
+            );
+        }
+        Ok(all)
+    }
+
+    /// Returns whether no other transaction has locked a row with one of these keys.
+    pub(super) fn are_free(&self, keys: &RecordBatch) -> Result<bool> {
+        let (id, keys) = (TableId::of(self.plan.table.url()), hashes(keys, 0..keys.num_columns())?);
+        Ok(self.locks.claim(id, &keys, false).is_none())
+    }
+
+    /// Runs the query that finds the affected rows. SKIP LOCKED passes over those that others have locked.
+    pub(super) async fn find(&self, change: &ChangeQuery) -> Result<Rows> {
+        if self.plan.on_locked != OnLocked::Skip {
+            return self.queries.run(&change.query, &[]).await;
+        }
+        let (writer, id) = (self.clone(), TableId::of(self.plan.table.url()));
+        let mut left = change.locked_rows_max.unwrap_or(usize::MAX);
+        let found = self.queries.run(&change.query, &[]).await?.map(move |rows| {
+            let rows = rows?;
+            let are_free = writer.locks.are_free(id, &writer.row_hashes(&rows)?);
+            let free = filter_record_batch(&rows, &are_free.into()).map_err(failed)?;
+            let count = free.num_rows().min(left);
+            left -= count;
+            Ok(free.slice(0, count))
+        });
+        Ok(found.boxed())
+    }
+
+    /// Makes the queries with SKIP LOCKED return enough rows beside those that others have locked.
+    pub(super) fn widen_limits(&self, plan: &mut WritePlan) {
+        plan.widen_limits(&|table| match self.locks.rows_of_others(TableId::of(table.url())) {
+            // One lock stands for any number of rows.
+            1.. if table.key.is_empty() => None,
+            count => Some(count),
+        });
+    }
+
     /// Takes a lock of its table or of a row. The statement must have no lock of the timeline.
     pub(super) async fn wait_for(&self, wanted: Lock) -> Result<(), Stop> {
         let (name, clock) = (&self.plan.table.name, &self.queries.context.clock);
-        self.locks.acquire(wanted, name, clock, self.limits.lock_timeout).await
+        match (wanted, self.plan.on_locked) {
+            (Lock::Row(..), OnLocked::Fail) => Err(wanted.not_available(name, "NOWAIT was given")),
+            // The next attempt passes over the row.
+            (Lock::Row(..), OnLocked::Skip) => Ok(()),
+            _ => self.locks.acquire(wanted, name, clock, self.limits.lock_timeout).await,
+        }
     }
 
     /// Under REPEATABLE READ, fails if others have written one of these rows since the snapshot.
@@ -110,7 +178,7 @@ impl Writer {
             written.add(table, rows);
         }
         self.check_unchanged(&written)?;
-        if pinned.changed == self.latest()?.changed {
+        if table.key.is_empty() || pinned.changed == self.latest()?.changed {
             return Ok(());
         }
         // New keys are not remembered. The snapshot may be from before a column was added.

@@ -17,7 +17,7 @@ use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::Timeline;
 
 use super::changes::Collected;
-use super::errors::{failed, key_text};
+use super::errors::{failed, values_text};
 use super::queries::{CONSUMER, Queries, Rows};
 
 /// How many bytes of rows are looked up at a time. A lookup may have to read the whole table.
@@ -58,6 +58,16 @@ impl KeySet {
         });
         let are_new = BooleanArray::from(are_new.collect::<Vec<_>>());
         self.memory.grow(bytes).map(|()| are_new)
+    }
+
+    /// Adds one encoded key.
+    pub(super) fn add(&mut self, key: &[u8]) -> Result<()> {
+        self.keys.insert(key.into());
+        self.memory.grow(key.len() + ENTRY_BYTES)
+    }
+
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        self.keys.contains(key)
     }
 
     pub(super) fn contains(&self, keys: &RecordBatch) -> Result<BooleanArray> {
@@ -129,12 +139,12 @@ pub(super) async fn find_duplicate(
     while let Some(rows) = new.try_next().await? {
         let keys = keys_of(table, &rows)?;
         if let Some(row) = first_false(&seen.insert(&keys)?) {
-            return Ok(Some(key_text(table, &keys, row)));
+            return Ok(Some(values_text(&keys, row)));
         }
         for present in timeline.rows_with_keys(snapshot, &[keys]).await? {
             let keys = keys_of(table, &present)?;
             if let Some(row) = first_false(&freed.contains(&keys)?) {
-                return Ok(Some(key_text(table, &keys, row)));
+                return Ok(Some(values_text(&keys, row)));
             }
         }
     }

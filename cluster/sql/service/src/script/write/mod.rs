@@ -7,15 +7,17 @@
 //! - `changes`: collects the rows that it removes and adds
 //! - `conflicts`: ON CONFLICT
 //! - `keys`: sets of keys, and the check of an enforced key
+//! - `unique`: the checks of unique indexes
 //! - `errors`: the violations of constraints
 //! - `locks`: the locks of single keys
 //! - `isolation`: waits for the locks of transactions, and finds conflicts
 //! - `sequences`: the values of identity columns
 //! - `writer`: locks the table, and commits
 //! - `parts`: statements whose WITH clause changes rows
-//! - `values`: repeats an INSERT … VALUES without planning it
+//! - `by_key`: statements that name their rows by keys, or have them as values
 //! - `restored`: keeps a restored script from writing twice
 
+mod by_key;
 mod changes;
 mod conflicts;
 mod errors;
@@ -26,7 +28,7 @@ mod parts;
 mod queries;
 mod restored;
 mod sequences;
-mod values;
+mod unique;
 mod writer;
 
 use std::sync::Arc;
@@ -36,21 +38,23 @@ use futures::FutureExt as _;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::time::{Zone, with_shown_zone};
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_timeline::Opener;
+use rainstorm_runtime::batch_query::tables_of;
 use tokio::sync::mpsc;
 
+pub(crate) use self::by_key::Written;
+pub(in crate::script) use self::by_key::{Repeated, Rows};
 use self::changes::Collected;
 pub(in crate::script) use self::errors::commit_failed;
 use self::locks::KeyLocks;
 use self::queries::job_rows;
 use self::sequences::Sequences;
-use self::values::InsertPlans;
-pub(crate) use self::values::Inserted;
+pub(in crate::script) use self::unique::check_stored;
 use self::writer::{Outcome, Prepared, Writer, confirmation};
 pub(in crate::script) use self::writer::{flush_versions, offload};
 use super::full_disk::deleted_from;
@@ -58,8 +62,8 @@ use super::sessions::Sessions;
 use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
-use crate::planning::ScriptPlanner;
 use crate::statements::Statements;
+use rainstorm_planner::indexed::{Arguments, Node};
 
 const COMMITTED_EARLY: &str = "this statement and those before it are committed separately, because \
     together they exceed 'transaction.size-limit' or the leader's memory";
@@ -67,11 +71,8 @@ const COMMITTED_EARLY: &str = "this statement and those before it are committed 
 /// What the writes of one leader share.
 pub(crate) struct Writes {
     context: ConnectorContext,
-    timeline: Arc<Opener>,
-    planner: Arc<ScriptPlanner>,
     statements: Arc<Statements>,
     sessions: Arc<Sessions>,
-    inserts: InsertPlans,
     key_locks: KeyLocks,
     sequences: Arc<Sequences>,
 }
@@ -79,18 +80,13 @@ pub(crate) struct Writes {
 impl Writes {
     pub(crate) fn new(
         context: &ConnectorContext,
-        timeline: &Arc<Opener>,
-        planner: &Arc<ScriptPlanner>,
         statements: &Arc<Statements>,
         sessions: &Arc<Sessions>,
     ) -> Self {
         Self {
             context: context.clone(),
-            timeline: Arc::clone(timeline),
-            planner: Arc::clone(planner),
             statements: Arc::clone(statements),
             sessions: Arc::clone(sessions),
-            inserts: InsertPlans::default(),
             key_locks: KeyLocks::default(),
             sequences: Arc::default(),
         }
@@ -174,24 +170,23 @@ impl ScriptRun {
         planned.lock_table().await?;
         self.writes.check_not_altered(&planned.plan.table)?;
         self.pin_transaction().boxed().await?;
+        if let Some(prepared) = self.prepare_by_key(&planned).boxed().await? {
+            return Ok((planned, prepared));
+        }
         loop {
             let (mut plan, mut locks) = (WritePlan::clone(&planned.plan), None);
             if plan.kind.reads_table() {
-                locks = Some(
-                    Box::pin(writer::lock_alone(
-                        &planned.timeline,
-                        planned.transaction.as_ref(),
-                        &mut plan,
-                    ))
-                    .await?,
-                );
+                let (timeline, open) = (&planned.timeline, planned.transaction.as_ref());
+                locks = Some(Box::pin(writer::lock_alone(timeline, open, &mut plan)).await?);
                 if plan.kind != WriteKind::Lock {
                     Box::pin(scripts.check_not_followed(&plan.table)).await?;
                 }
+                planned.widen_limits(&mut plan);
                 // Its queries must see every change of the locked tables.
                 self.session.reader().floor.raise(planned.timeline.now());
             }
-            let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
+            let context =
+                self.prepare_queries(&mut plan.queries_mut(), false, events).boxed().await?;
             let mut writer = planned.with_queries(plan, context);
             let rows = match job.take() {
                 Some(job) => self.collect_from_job(&writer, (number, job), events).boxed().await?,
@@ -209,7 +204,7 @@ impl ScriptRun {
             }
             let own = writer.clone();
             let Some(locks) = locks else {
-                let prepared = own.prepare_insert(rows, scripts.writes.key_locks.clone());
+                let prepared = own.prepare_insert(rows);
                 return Ok((writer, offload(prepared).await?));
             };
             let prepared = offload(async move {
@@ -228,6 +223,23 @@ impl ScriptRun {
                 Err(row) => writer.wait_for(row).await?,
             }
         }
+    }
+
+    /// Prepares a statement that names its rows by their keys, and reads nothing else.
+    async fn prepare_by_key(&self, writer: &Writer) -> Result<Option<Prepared>, Stop> {
+        let (plan, reader) = (&writer.plan, self.session.reader());
+        let reads_more = |query: &Arc<BatchQuery>| tables_of(query).len() > 1;
+        let is_possible = plan.kind.reads_table()
+            && !reader.settings.is_strict
+            && !plan.returning.iter().any(reads_more);
+        let change = plan.change.as_ref().filter(|_| is_possible);
+        let Some(node) = change.and_then(|change| Node::of(&change.query, false)) else {
+            return Ok(None);
+        };
+        let arguments = Arguments::at(self.scripts.node.clock.now_ms());
+        let prepared = writer.prepare_by_key(&node, &arguments).await?;
+        reader.floor.raise(writer.timeline.now());
+        Ok(prepared)
     }
 
     async fn collect_from_job(

@@ -86,9 +86,10 @@ impl ScriptRun {
         let _tables =
             Box::pin(lock_alone(&planned.timeline, planned.transaction.as_ref(), &mut plan))
                 .await?;
+        planned.widen_limits(&mut plan);
         // Its queries must see every change of the locked tables.
         self.session.reader().floor.raise(planned.timeline.now());
-        let context = self.prepare_queries(&mut plan.queries_mut(), events).boxed().await?;
+        let context = self.prepare_queries(&mut plan.queries_mut(), false, events).boxed().await?;
         let writer = planned.with_queries(plan, context);
         let parts =
             Parts { statement: writer.clone(), held: Vec::new(), retracted: HashMap::new() };
@@ -160,16 +161,18 @@ impl Parts {
         let rows = match plan.change.as_ref().zip(earlier) {
             // As in PostgreSQL, a statement changes each row only once.
             Some((change, earlier)) => {
-                let found = writer.queries.run(&change.query, &[]).await?;
+                let found = writer.find(change).await?;
                 let unchanged = found.map(|rows| without(earlier, &plan.table, &rows?));
                 writer.collect_changed(change, unchanged.boxed()).await?
             }
             None => writer.clone().collect_from_query().await?,
         };
-        if let Some(row) = writer.claim(&rows.removed, &rows.added).await? {
-            return Ok(Ended::Blocked(Box::new(writer), row));
-        }
-        let mut prepared = writer.clone().prepare(rows, Guards::default()).await?;
+        let merged = match writer.claim_and_merge(&rows).await? {
+            Ok(merged) => merged,
+            Err(row) => return Ok(Ended::Blocked(Box::new(writer), row)),
+        };
+        let mut prepared =
+            writer.clone().prepare(merged.unwrap_or(rows), Guards::default()).await?;
         let statement = &self.statement.plan;
         if statement.writes().filter(|other| other.table.url() == plan.table.url()).count() > 1 {
             self.note_retractions(&plan.table, &prepared.write.parts).await?;

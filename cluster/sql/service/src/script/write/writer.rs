@@ -26,7 +26,7 @@ use super::queries::{HeldRows, Queries, Rows};
 use super::sequences::Sequences;
 use crate::events::Stop;
 use crate::own_thread::on_own_thread;
-use crate::script::transaction::locks::Owner;
+use crate::script::transaction::locks::{Lock, Owner};
 use crate::script::transaction::state::{Transaction, check_size};
 use crate::session::clients::Client;
 
@@ -40,6 +40,7 @@ pub(super) struct Writer {
     pub(super) queries: Arc<Queries>,
     pub(super) timeline: Arc<Timeline>,
     sequences: Arc<Sequences>,
+    key_locks: KeyLocks,
     pub(super) transaction: Option<Arc<Transaction>>,
     /// The locks of its transaction, or its own.
     pub(super) locks: Arc<Owner>,
@@ -126,7 +127,16 @@ impl Writes {
         let locks = self.sessions.transactions.owner(transaction.as_ref(), client);
         let queries = Arc::new(Queries::new(self.context.clone(), plan.memory_budget_bytes));
         let sequences = Arc::clone(&self.sequences);
-        Writer { plan, queries, timeline, sequences, transaction, locks, limits }
+        Writer {
+            plan,
+            queries,
+            timeline,
+            sequences,
+            key_locks: self.key_locks.clone(),
+            transaction,
+            locks,
+            limits,
+        }
     }
 }
 
@@ -154,7 +164,7 @@ impl Writer {
                 self.collect_inserted(rows).await
             }
             (None, Some(change)) => {
-                let found = self.queries.run(&change.query, &[]).await?;
+                let found = self.find(change).await?;
                 self.collect_changed(change, found).await
             }
             (None, None) => Err(Error::Internal("an INSERT has no rows".to_owned()).into()),
@@ -207,49 +217,82 @@ impl Writer {
     }
 
     /// Locks the rows of an INSERT, and prepares it.
-    pub(super) async fn prepare_insert(
-        self,
-        rows: Collected,
-        key_locks: KeyLocks,
-    ) -> Result<Prepared, Stop> {
+    pub(super) async fn prepare_insert(self, rows: Collected) -> Result<Prepared, Stop> {
         loop {
-            let guards = Box::pin(self.lock_for(&rows, &key_locks)).await?;
-            let Some(row) = self.claim(&[], &rows.added).await? else {
-                return self.prepare(rows, guards).await;
-            };
-            drop(guards);
-            self.wait_for(row).await?;
+            let guards = Box::pin(self.lock_hashes(self.key_hashes(&rows.added)?)).await?;
+            match self.claim_and_merge(&rows).await? {
+                Ok(merged) => return self.prepare(merged.unwrap_or(rows), guards).await,
+                Err(row) => {
+                    drop(guards);
+                    self.wait_for(row).await?;
+                }
+            }
         }
     }
 
-    /// Takes the locks of an INSERT: it shares its table with other INSERTs, and holds its keys alone.
-    async fn lock_for(&self, rows: &Collected, key_locks: &KeyLocks) -> Result<Guards> {
-        let hashes = self.key_hashes(&rows.added)?;
-        let access = if hashes.is_some() { Access::Insert } else { Access::Update };
-        let tables = self
-            .timeline
-            .lock(&[wanted(self.transaction.as_ref(), &self.plan.table, access)])
-            .await?;
+    /// [Claims](Self::claim) the collected rows. With ON CONFLICT, it returns the changes that they make.
+    pub(super) async fn claim_and_merge(
+        &self,
+        rows: &Collected,
+    ) -> Result<Result<Option<Collected>, Lock>, Stop> {
+        if let Some(row) = self.claim(&rows.removed, &rows.added).await? {
+            return Ok(Err(row));
+        }
+        if self.plan.kind != WriteKind::Upsert {
+            return Ok(Ok(None));
+        }
+        let upsert = Upsert { writer: self, table: &self.latest()? };
+        let merged = Box::pin(upsert.apply(&rows.added)).await?;
+        if self.meets_other_keys()
+            && let Some(row) = self.claim(&merged.removed, &merged.added).await?
+        {
+            return Ok(Err(row));
+        }
+        Ok(Ok(Some(merged)))
+    }
+
+    /// Returns whether DO UPDATE may change rows with other keys or unique values than the proposed ones.
+    fn meets_other_keys(&self) -> bool {
+        self.plan.changes_key() || self.plan.change.is_some() && !self.plan.unique.is_empty()
+    }
+
+    /// Locks these keys of the table, which it shares with other such statements.
+    pub(super) async fn lock_keys(&self, keys: &RecordBatch) -> Result<Guards> {
+        let columns: Vec<_> = (0..keys.num_columns()).collect();
+        self.lock_hashes(Some(hash_keys(keys, &columns)?)).await
+    }
+
+    /// Locks the keys or unique values with these hashes, or else the whole table.
+    async fn lock_hashes(&self, hashes: Option<Vec<u64>>) -> Result<Guards> {
+        let (table, access) =
+            (&self.plan.table, if hashes.is_some() { Access::Insert } else { Access::Update });
+        let tables =
+            self.timeline.lock(&[wanted(self.transaction.as_ref(), table, access)]).await?;
+        let salt = hash_bytes(table.url().as_bytes());
         let keys = match hashes.filter(|hashes| !hashes.is_empty()) {
-            Some(hashes) => Some(key_locks.lock(hashes).await),
+            Some(hashes) => Some(
+                self.key_locks.lock(hashes.into_iter().map(|hash| hash ^ salt).collect()).await,
+            ),
             None => None,
         };
         Ok(Guards { _keys: keys, _tables: Some(tables) })
     }
 
-    /// Returns the keys that an INSERT writes, or `None` if they are too many or not known yet.
+    /// Returns the keys and unique values that an INSERT writes, or `None` if they are too many or not known yet.
     fn key_hashes(&self, parts: &[Part]) -> Result<Option<Vec<u64>>> {
-        let (table, mut hashes) = (&self.plan.table, Vec::new());
-        for part in parts.iter().filter(|_| !table.key.is_empty()) {
+        let (WritePlan { table, unique, .. }, mut hashes) = (&*self.plan, Vec::new());
+        for part in parts.iter().filter(|_| !table.key.is_empty() || !unique.is_empty()) {
             match part {
                 Part::Rows(rows) if hashes.len() + rows.num_rows() <= LOCKED_KEYS_MAX => {
-                    hashes.extend(hash_keys(rows.rows(), &table.key)?);
+                    if !table.key.is_empty() {
+                        hashes.extend(hash_keys(rows.rows(), &table.key)?);
+                    }
+                    hashes.extend(self.unique_hashes(rows.rows())?);
                 }
                 _ => return Ok(None),
             }
         }
-        let salt = hash_bytes(table.url().as_bytes());
-        Ok((!self.plan.changes_key()).then(|| hashes.into_iter().map(|hash| hash ^ salt).collect()))
+        Ok((!self.meets_other_keys()).then_some(hashes))
     }
 
     /// Compares the collected rows with the present ones, and evaluates RETURNING.
@@ -259,22 +302,14 @@ impl Writer {
         guards: Guards,
     ) -> Result<Prepared, Stop> {
         let (plan, queries, timeline) = (&*self.plan, &*self.queries, &self.timeline);
-        if plan.kind == WriteKind::Upsert {
-            let upsert = Upsert { writer: &self, table: &self.latest()? };
-            rows = Box::pin(upsert.apply(&rows.added)).await?;
-            if plan.changes_key()
-                && let Some(row) = self.claim(&[], &rows.added).await?
-            {
-                let reason = "ON CONFLICT does not wait for a key that it assigns";
-                return Err(row.not_available(&plan.table.name, reason));
-            }
-        }
         self.check_unchanged(&rows.written)?;
         if plan.kind == WriteKind::Lock {
             rows.removed.clear();
             rows.written = WrittenRows::none(&plan.table);
         }
-        let is_insert = matches!(plan.kind, WriteKind::Insert | WriteKind::Overwrite);
+        // ON CONFLICT has dealt with existing keys only if it is about the key.
+        let is_insert = matches!(plan.kind, WriteKind::Insert | WriteKind::Overwrite)
+            || plan.kind == WriteKind::Upsert && !plan.arbiters.contains(&plan.table.key);
         let (parts, replaced) = if !plan.table.key.is_empty() && (is_insert || plan.changes_key()) {
             let table = self.latest()?;
             let (parts, replaced) = resolve(timeline, &table, &rows, &queries.context).await?;
@@ -283,10 +318,13 @@ impl Writer {
                 let key = Box::pin(find_duplicate(timeline, &table, &rows, queries)).await;
                 return Err(duplicate_key(&plan.table, key.ok().flatten()));
             }
-            (parts, if is_insert { 0 } else { replaced })
+            (parts, if plan.changes_key() { replaced } else { 0 })
         } else {
             ([&rows.removed[..], &rows.added[..]].concat(), 0)
         };
+        if plan.changed_unique().next().is_some() {
+            Box::pin(self.check_unique(&parts)).await?;
+        }
         let mut returned = HeldRows::default();
         if let Some(query) = plan.returning.as_ref().filter(|_| rows.count > 0) {
             let affected = [(Transient::Affected, &rows.affected.rows[..])];

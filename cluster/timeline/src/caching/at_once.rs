@@ -1,70 +1,31 @@
-//! Finds the rows with one value of a key or an index.
+//! Finds rows in the keyed store without taking a snapshot.
 
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use rainstorm_base::sync::lock;
 use rainstorm_core::Result;
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_relation::Snapshot;
 
-use super::covers;
+use super::{Found, Probe, covers};
 use crate::keyed::{PinnedRows, Status};
 use crate::state::State;
 use crate::timeline::Timeline;
 
-/// What a lookup asks for. All columns are those of `relation`.
-#[derive(Debug, Clone, Copy)]
-pub struct Probe<'a> {
-    /// The reader's definition.
-    pub relation: &'a Arc<Definition>,
-    /// The columns of the key or of an index.
-    pub index: &'a [usize],
-    /// One value for each of them.
-    pub value: &'a [ArrayRef],
-    /// The columns to return.
-    pub columns: &'a [usize],
-    /// The most rows to return.
-    pub limit: usize,
-}
-
-impl Probe<'_> {
-    fn in_rows(&self, rows: &PinnedRows) -> Result<Option<Vec<ArrayRef>>> {
-        let Some(places) = rows.find(self.index, self.value, TARGET_BATCH_ROWS)? else {
-            return Ok(None);
-        };
-        rows.visible.columns_at(&places[..self.limit.min(places.len())], self.columns).map(Some)
-    }
-}
-
 impl Timeline {
-    /// Looks up rows in a snapshot. Returns `None` if the relation is not cached, or if so many rows have
-    /// the value that an ordinary query must read them.
-    ///
-    /// # Errors
-    /// `Compute`.
-    pub async fn look_up(
-        self: &Arc<Self>,
-        snapshot: &Snapshot,
-        probe: Probe<'_>,
-    ) -> Result<Option<Vec<ArrayRef>>> {
-        let rows = self.cached(snapshot, probe.relation, Some(probe.index)).await;
-        rows.map_or(Ok(None), |rows| probe.in_rows(&rows))
-    }
-
     /// Looks up rows at a timestamp from `floor` on, if that needs no wait. Also returns the session's
     /// new floor.
     ///
     /// # Errors
     /// `Compute`.
-    pub fn look_up_at_once(
+    pub fn find_at_once(
         &self,
         floor: Timestamp,
         probe: Probe<'_>,
-    ) -> Result<Option<(Vec<ArrayRef>, Timestamp)>> {
+        values: &[ArrayRef],
+    ) -> Result<Option<(Found, Timestamp)>> {
         let Some((rows, floor)) = self.cached_at_once(floor, probe) else { return Ok(None) };
-        Ok(probe.in_rows(&rows)?.map(|columns| (columns, floor)))
+        Ok(Found::in_store(rows, probe, values)?.map(|found| (found, floor)))
     }
 
     fn cached_at_once(
