@@ -385,7 +385,7 @@ def test_a_number_that_would_be_rounded_stops_its_table(postgres, mirror):
     mirror.await_state("orders", "running")
 
 
-def test_a_table_is_copied_again_instead_of_holding_a_huge_transaction(postgres, mirror):
+def test_a_huge_transaction_spills_and_needs_no_new_copy(postgres, mirror):
     mirror.create()
     mirror.sql(f"CREATE MATERIALIZED VIEW names {FAST} AS SELECT name FROM shop.customers")
     postgres.sql("ALTER TABLE customers ALTER note SET STORAGE EXTENDED")
@@ -394,7 +394,7 @@ def test_a_table_is_copied_again_instead_of_holding_a_huge_transaction(postgres,
         DELETE FROM customers WHERE id > 100""")
     mirror.await_rows("SELECT * FROM names", "SELECT name FROM customers")
     mirror.await_tables(*TABLES)
-    assert "128 MiB" in mirror.rainstorm.log("m1")
+    assert "has stopped" not in mirror.rainstorm.log("m1")
 
 
 def test_a_source_and_a_job_leave_each_others_publications_alone(postgres, mirror):

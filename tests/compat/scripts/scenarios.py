@@ -674,6 +674,37 @@ class Objects(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in ("events", "total")}
 
 
+class Indexes(Scenario):
+    """Unique indexes of each kind, and the stored runs of a table."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""SET 'table.sql-dialect' = 'postgres';
+            CREATE TABLE people (id int, email text UNIQUE, x float8);
+            ALTER TABLE people ADD PRIMARY KEY (id);
+            CREATE UNIQUE INDEX ON people (x) INCLUDE (email);
+            INSERT INTO people VALUES (1, 'a', 0.5), (2, 'b', 1.5);
+            CREATE TABLE notes (id int PRIMARY KEY, body text);
+            INSERT INTO notes SELECT n, repeat('x', 2000) || n FROM generate_series(1, 2000) n;
+            ALTER TABLE notes COMPACT""")
+        stored = query("SELECT path FROM rainstorm.files WHERE path LIKE '%.run'")
+        cluster.sql("SELECT max(id) FROM notes")
+        wait_until("a run is stored", lambda: ".run" in cluster.run(*stored))
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks() | {"indexes": query("SHOW INDEXES")}
+
+    def commands(self) -> list[Command]:
+        text = """INSERT INTO people VALUES (1, 'c', 2), (3, 'a', 3), (4, 'd', 0.5), (5, 'e', 5)
+            ON CONFLICT DO NOTHING; DELETE FROM notes WHERE id = 2000"""
+        return [["sql", "-c", text]]
+
+    def final_checks(self) -> dict[str, Command]:
+        last = query("SELECT id, SUBSTRING(body FROM 2001) FROM notes ORDER BY id DESC LIMIT 3")
+        return {"people": query("SELECT * FROM people"), "notes": last}
+
+
 class Cursors(Scenario):
     """A stopped job whose table and view have changed since, and a view with a temporal join."""
 
@@ -1002,6 +1033,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         PostgresDialect("postgres_dialect"),
         Pipeline("pipeline"),
         Objects("objects"),
+        Indexes("indexes"),
         Cursors("cursors"),
         Iceberg("iceberg"),
         Grants("grants"),

@@ -23,7 +23,7 @@ async fn with_view(server: &Cluster) -> Raw {
 }
 
 #[tokio::test]
-async fn a_lookup_returns_what_a_scan_does_without_running_a_query() {
+async fn a_lookup_returns_what_a_scan_does_without_the_memory_of_a_query() {
     let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     raw.rows("SET TimeZone = 'Asia/Tokyo'").await;
@@ -35,15 +35,12 @@ async fn a_lookup_returns_what_a_scan_does_without_running_a_query() {
         ("SELECT * FROM v WHERE id = 4 AND name = ''", 0),
         ("SELECT * FROM v WHERE id = 0 AND name = 'a'", 0),
     ] {
-        let scan = format!("{query} AND 1 = 1");
+        let scan = query.replacen("id = ", "id + 0 = ", 1);
         let scanned = raw.query(&scan).await;
         assert!(scanned.contains(&format!("SELECT {rows}")), "{query}: {scanned:?}");
         raw.rows("SET 'state.memory-budget' = '1 b'").await;
         // The second is answered without a call to the leader.
         assert_eq!([raw.query(query).await, raw.query(query).await], [&*scanned; 2], "{query}");
-        if rows > 0 {
-            raw.state(&scan).await;
-        }
         raw.rows("RESET 'state.memory-budget'").await;
     }
     let mut scanned = raw.rows("SELECT counts, x.* FROM v x WHERE 1 = 1").await;

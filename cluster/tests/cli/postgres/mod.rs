@@ -8,6 +8,7 @@ mod dialect;
 mod failover;
 mod fuzz;
 mod implicit_transactions;
+mod indexes;
 mod intervals;
 mod isolation;
 mod lookups;
@@ -15,12 +16,14 @@ mod oracle;
 mod parameters;
 mod queries;
 mod raw;
+mod row_locks;
 mod schemas;
 mod server;
 mod statements;
 mod tools;
 mod transactions;
 mod unbounded;
+mod unique;
 mod values;
 
 /// An unbounded table whose `n` counts from 1.
