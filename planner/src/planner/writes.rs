@@ -93,7 +93,8 @@ impl ScriptPlanner<'_> {
     /// Refuses a write into the directory of a table with a key, unless it has the same form. The files
     /// of that table are changes, and other rows would make them unreadable.
     fn check_own_files(&self, table: &TableDefinition, span: Span) -> Result<(), SqlError> {
-        let path = table.options.get("path").filter(|path| is_managed_directory(path));
+        let path = table.options.get("path").and_then(|url| without_extra_slashes(url));
+        let path = path.as_ref().filter(|path| is_managed_directory(path));
         path.map_or(Ok(()), |path| self.check_own_indexes(table, path, span))?;
         let Some(path) = path.filter(|_| !table.has_upserts()) else { return Ok(()) };
         let owner = self.session.catalog.relations().find_map(|relation| match relation {
@@ -209,4 +210,11 @@ pub(super) fn names_job(statement: &Statement) -> bool {
     let Statement::Set { key, value } = statement else { return false };
     let mut settings = Settings::default();
     settings.set(&key.value, value).is_ok() && settings.job_name().is_some()
+}
+
+/// Returns an absolute URL without a host in the form that the directories of tables have.
+fn without_extra_slashes(url: &str) -> Option<String> {
+    let (scheme, path) = url.split_once("://")?;
+    let segments: Vec<_> = path.split('/').filter(|segment| !segment.is_empty()).collect();
+    Some(format!("{scheme}:///{}", segments.join("/")))
 }

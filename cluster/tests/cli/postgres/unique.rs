@@ -123,4 +123,11 @@ async fn a_copy_keeps_the_constraints_and_a_table_with_the_same_rows_cannot_evad
     raw.rows("CREATE UNIQUE INDEX ON t (b)").await;
     raw.state(&insert(4)).await;
     assert!(raw.error[&'M'].contains("but not its index 't_b_idx'"), "{:?}", raw.error);
+
+    let definition = raw.rows("SHOW CREATE TABLE t").await.concat();
+    let path = definition.split('\'').find(|text| text.starts_with("sdfs:")).unwrap();
+    let options = format!("'connector' = 'filesystem', 'format' = 'parquet', 'path' = '{path}/'");
+    raw.rows(&format!("CREATE TABLE slash (a int, b int) WITH ({options})")).await;
+    raw.state("INSERT INTO slash VALUES (1, 1)").await;
+    assert!(raw.error[&'M'].contains("but not its index 't_a_key'"), "{:?}", raw.error);
 }
