@@ -197,7 +197,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
             let checks =
                 checks.iter().map(|(name, sql)| json!({ "name": name, "definition": sql }));
-            let (checks, indexes) = (checks.collect::<Vec<_>>(), &table.attributes.indexes);
+            let (checks, indexes) = (checks.collect::<Vec<_>>(), described_indexes(&table));
             json!([
                 schema,
                 name,
@@ -250,6 +250,11 @@ fn described_columns(table: &TableDefinition) -> Vec<Value> {
         described_column(&column.field().with_nullable(is_nullable), column.comment.as_ref())
     });
     columns.collect()
+}
+
+fn described_indexes(table: &TableDefinition) -> Vec<Value> {
+    let indexes = table.attributes.indexes.iter();
+    indexes.map(|index| json!({ "name": index.name, "columns": index.columns })).collect()
 }
 
 fn described_column(field: &Field, comment: Option<&String>) -> Value {
