@@ -19,7 +19,7 @@ const LOGS: &str = "rainstorm.logs";
 const SESSIONS: &str = "rainstorm.sessions";
 
 /// The tables whose rows the cluster supplies when a query runs.
-const OF_CLUSTER: [(&str, &str); 13] = [
+const OF_CLUSTER: [(&str, &str); 14] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
@@ -44,6 +44,7 @@ const OF_CLUSTER: [(&str, &str); 13] = [
     ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,
          refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING,
          settings MAP<STRING, STRING>"),
+    ("rainstorm.view_indexes", "relation STRING, columns ARRAY<STRING>, stored_bytes BIGINT, views ARRAY<STRING>"),
     ("rainstorm.pipelines", "name STRING, kind STRING, state STRING, error STRING, last_error STRING,
          last_error_at TIMESTAMP(3), warnings ARRAY<ROW(ts TIMESTAMP(3), message STRING)>"),
     (SESSIONS, "session_id INT, user_name STRING, protocol STRING, started TIMESTAMP(3), state STRING,

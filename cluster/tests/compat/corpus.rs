@@ -158,6 +158,7 @@ items! {
     definitions_on_the_timeline_and_stored_errors_are_kept: "0.4.0-objects/objects",
     cursors_of_a_stopped_job_and_versions_of_a_view_continue: "0.4.0-objects/cursors",
     unique_indexes_and_stored_runs_are_kept: "0.4.0-objects/indexes",
+    delta_joins_and_divided_scans_continue: "0.4.0-objects/delta_joins",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
     backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",

@@ -17,8 +17,8 @@ const COMPRESSION: u64 = 4;
 pub(crate) const ROW_BYTES: usize = 48;
 
 impl Timeline {
-    /// Stores the runs of these indexes of a relation, and deletes those of its other indexes. Writes
-    /// continue meanwhile.
+    /// Stores the runs of these indexes of a relation, and deletes those of its other indexes, apart from
+    /// those `of_views`. Writes continue meanwhile.
     ///
     /// # Errors
     /// `Storage`, `ProcessMemory`. The first query that needs a missing run builds it.
@@ -26,14 +26,23 @@ impl Timeline {
         self: &Arc<Self>,
         relation: &Arc<Definition>,
         indexes: &[Vec<usize>],
+        of_views: &[Vec<usize>],
     ) -> Result<()> {
         self.load(relation).await?;
         let snapshot = self.latest(relation.url())?;
         if snapshot.relation.schema != relation.schema {
             return Ok(());
         }
-        self.indexes.sweep(&snapshot, Some(indexes)).await?;
+        self.indexes.sweep(&snapshot, Some(&[indexes, of_views].concat())).await?;
         self.build_runs(&snapshot, indexes.to_vec()).await
+    }
+
+    /// Returns the size of the stored runs of an index.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn index_bytes(&self, relation: &Definition, columns: &[usize]) -> Result<u64> {
+        self.indexes.stored_bytes(relation, columns).await
     }
 
     /// Builds the runs of the files that a compaction has left, before readers get these files.

@@ -188,10 +188,11 @@ impl Timeline {
         {
             self.load(&predecessor).await?;
         }
-        let mut reply = reply(&self.shared().state, &request).ok_or_else(|| Error::External {
-            message: format!("the leader no longer has the changes of '{}'", relation.name),
-            is_transient: true,
-        })?;
+        let mut reply =
+            pinned_reply(&mut self.shared().state, &request).ok_or_else(|| Error::External {
+                message: format!("the leader no longer has the changes of '{}'", relation.name),
+                is_transient: true,
+            })?;
         if let Reply::Changes { parts, .. } = &mut reply {
             *parts = Part::coalesce(std::mem::take(parts));
         }
@@ -248,6 +249,19 @@ impl Timeline {
     pub fn client(self: &Arc<Self>) -> Arc<dyn TimelineClient> {
         Arc::new(LocalClient(Arc::clone(self)))
     }
+}
+
+/// Like [`reply`], but repeats the first snapshot of each tick.
+fn pinned_reply(state: &mut State, request: &Request) -> Option<Reply> {
+    let (url, at, snapshot) = match (request, reply(state, request)?) {
+        (Request::Snapshot { url, at }, Reply::Snapshot(snapshot)) => (url, at, snapshot),
+        (_, other) => return Some(other),
+    };
+    let current = state.current(url)?;
+    let (url, ticks) = (current.handle.url.clone(), state.schedule.ticks_of_readers(current.id));
+    let pinned = &mut state.relations.get_mut(&url)?.pinned;
+    pinned.retain(|tick, _| ticks.contains(tick));
+    Some(Reply::Snapshot(pinned.entry(*at).or_insert(snapshot).clone()))
 }
 
 /// Returns `None` if the relation is not exact at the tick, or lacks changes that the reader needs.

@@ -48,12 +48,13 @@ fn note_to_wire((topic, note): (String, Note)) -> InputNote {
     InputNote { topic, text }
 }
 
-/// Returns a task's contribution to the counts of its job. Input rows count only at sources, and
-/// output rows only at sinks other than dead-letter tables.
+/// Returns a task's contribution to the counts of its job. Input rows count only at sources and delta
+/// joins, and output rows only at sinks other than dead-letter tables.
 pub(crate) fn counts_of_job(graph: &JobGraph, stage: &Stage, counts: Counts) -> Counts {
     let is_result = stage.sink.is_some() && !graph.is_dead_letter_stage(stage.id);
+    let reads_tables = stage.source.is_some() || graph.is_in_delta_join(stage);
     Counts {
-        rows_in: if stage.source.is_some() { counts.rows_in } else { 0 },
+        rows_in: if reads_tables { counts.rows_in } else { 0 },
         rows_out: if is_result { counts.rows_out } else { 0 },
         ..counts
     }

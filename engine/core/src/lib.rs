@@ -3,6 +3,7 @@
 //! The modules, in the order in which data flows through them:
 //!
 //! - [`graph`]: the job graph and the spec of each operator
+//! - `delta_join`: the joins of a graph that read indexes and store nothing
 //! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
 //! - `python`, `permissions`: Python functions, and what the operator of a node allows
 //! - [`storage`], [`format`](mod@format), [`connector`]: object stores, and the traits and
@@ -16,6 +17,8 @@ pub mod batch;
 #[doc(hidden)]
 pub mod cancellation;
 pub mod connector;
+#[doc(hidden)]
+pub mod delta_join;
 mod error;
 pub mod escape;
 pub mod format;

@@ -1,7 +1,7 @@
 //! Adds the sources and the sink of managed relations to the connector `filesystem`.
 
 use rainstorm_core::Result;
-use rainstorm_core::connector::timeline::{Following, ManagedScan, Reads};
+use rainstorm_core::connector::timeline::{DeltaInput, Following, ManagedScan, Reads};
 use rainstorm_core::connector::{ConnectorContext, SinkRef, SourceRef, Split};
 use rainstorm_core::graph::{SinkSpec, SourceSpec};
 use rainstorm_filesystem::relations::{ManagedRelations, Registration};
@@ -22,7 +22,10 @@ impl ManagedRelations for Relations {
         };
         Ok(Some(match reads {
             Reads::Ticks(Following::Versions) => versions_source(spec, relation, context)?,
-            Reads::Ticks(following) => ticked_source(Scan::new(spec, relation, following, context)),
+            Reads::Ticks(following) => {
+                let is_silent = DeltaInput::of(&spec.options).is_some();
+                ticked_source(Scan::new(spec, relation, following, context), is_silent)
+            }
             Reads::Cursor => {
                 cursor_source(spec, Scan::new(spec, relation, Following::Changes, context))?
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::physical_expr::PhysicalExprRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rainstorm_core::batch::{Batch, RowKind, record_batch};
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
@@ -12,10 +13,11 @@ use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 
 use super::change::net;
-use super::client::{Reply, TimelineLink, unexpected_reply};
+use super::client::{Reply, Request, TimelineLink, unexpected_reply};
 use super::part::Part;
 use super::replaced::net_of_replacement;
 use super::rows::input::Batches;
+use super::scan::{self, ScanSpec};
 use super::snapshot::Snapshot;
 use super::updates::Updates;
 
@@ -43,6 +45,16 @@ pub(super) struct Reading {
     batches: Batches,
     /// The number of rows that have been emitted.
     rows: i64,
+}
+
+impl Reading {
+    pub(super) fn new(changed: Timestamp, batches: Batches) -> Self {
+        Self { changed, batches, rows: 0 }
+    }
+
+    pub(super) fn into_batches(self) -> Batches {
+        self.batches
+    }
 }
 
 impl Scan {
@@ -77,6 +89,31 @@ impl Scan {
         TimelineLink::of(&self.context, name)
     }
 
+    /// Returns the request for the changes after a timestamp up to a tick, or else for the rows at the tick.
+    pub(super) fn request(&self, after: Option<Timestamp>, tick: Timestamp) -> Request {
+        let url = self.relation.url().to_owned();
+        match after {
+            None => Request::Snapshot { url, at: tick },
+            Some(after) => Request::Changes { url, after, until: tick },
+        }
+    }
+
+    /// Divides the rows of a snapshot into [pieces](scan::Scan::pieces). Those that fail the filter may be
+    /// left out.
+    pub(super) async fn pieces(
+        &self,
+        snapshot: &Snapshot,
+        filter: Option<&PhysicalExprRef>,
+        readers: usize,
+    ) -> Result<Vec<Batches>> {
+        let mut spec = ScanSpec::of_columns(&snapshot.relation, &self.columns);
+        // The numbers of rows must not depend on the filter.
+        if let Some(filter) = filter.filter(|_| self.schema.fields() == self.columns.fields()) {
+            spec = spec.filtered(filter);
+        }
+        Arc::new(scan::Scan::new(&spec, snapshot, &self.context)?).pieces(readers).await
+    }
+
     /// Begins to read a reply.
     pub(super) fn begin(&self, reply: Reply) -> Result<Reading> {
         let (changed, batches) = match reply {
@@ -90,7 +127,7 @@ impl Scan {
             }
             Reply::Tail { .. } => return Err(unexpected_reply()),
         };
-        Ok(Reading { changed, batches, rows: 0 })
+        Ok(Reading::new(changed, batches))
     }
 
     /// Returns the next rows of a reply, or `None` at its end. It is cancel safe.

@@ -10,6 +10,7 @@
 //! - `client`: what workers ask the leader
 //! - `following`, `updates`: read the leader's replies
 //! - `ticked`, `versions`, `sink`: the managed inputs and the output of a view
+//! - `indexed`: the input of a delta join
 //! - `cursor`: the source of a job that follows a relation
 //! - `connector`: adds these sources and the sink to the connector `filesystem`
 
@@ -19,6 +20,7 @@ mod connector;
 mod cursor;
 mod following;
 pub mod index;
+mod indexed;
 mod part;
 mod replaced;
 mod rows;
@@ -36,6 +38,7 @@ mod writer;
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::cursor::cursor_of;
+pub use self::indexed::SharedIndexes;
 pub use self::part::{ChangeFile, Part};
 pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;
@@ -43,5 +46,5 @@ pub use self::rows::columns::{conform, trimmed};
 pub use self::rows::encoder::RowEncoder;
 pub use self::snapshot::{RowSource, Snapshot, StatementRows};
 pub use self::stored::{Difference, Files, StoredTable};
-pub use self::ticked::split_on_timeline;
+pub use self::ticked::{check_shares, into_shares, split_on_timeline};
 pub use self::writer::PartWriter;

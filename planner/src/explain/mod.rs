@@ -118,7 +118,7 @@ pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) 
         let note = notes.next().map(|note| format!(" -- {note}")).unwrap_or_default();
         // Writing to a string does not fail.
         let _ = writeln!(text, "Stage {} (parallelism {}){note}", stage.id, stage.parallelism);
-        for line in stage_lines(stage) {
+        for line in stage_lines(stage, graph.is_in_delta_join(stage)) {
             let _ = writeln!(text, "  {line}");
             // Indented lines belong to the source.
             if !line.starts_with(' ')
@@ -137,7 +137,7 @@ pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) 
     in_sql(text.trim_end())
 }
 
-fn stage_lines(stage: &Stage) -> Vec<String> {
+fn stage_lines(stage: &Stage, is_delta_join: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(source) = &stage.source {
         lines.push(source_text(source));
@@ -154,7 +154,15 @@ fn stage_lines(stage: &Stage) -> Vec<String> {
             lines.push(format!("  Watermark: {time} AS {}", sql(&watermark.expr)));
         }
     }
-    lines.extend(stage.chain.iter().map(operator_text));
+    let (joins, others) = stage.chain.split_at(usize::from(is_delta_join));
+    lines.extend(joins.iter().map(|join| {
+        format!(
+            "{}: {}; looks up shared indexes",
+            join.spec.facts().name,
+            join.spec.explain(&join.inputs)
+        )
+    }));
+    lines.extend(others.iter().map(operator_text));
     if let Some(sink) = &stage.sink {
         let changes = mode_text(sink.changelog);
         lines.push(match &sink.target {

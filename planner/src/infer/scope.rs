@@ -24,6 +24,10 @@ use crate::visit::check_cancelled;
 pub const FILTERS_ABOVE_STATE: [&str; 3] =
     ["filters above state", "aggregations", "aggregations and joins"];
 
+/// The subject of the [choice](Inference::choose) that gives a view its delta joins, and its only value.
+#[doc(hidden)]
+pub const DELTA_JOINS: [&str; 2] = ["joins of managed relations", "delta"];
+
 /// Infers tables from their files for the planner.
 pub trait Inference {
     /// Returns the table that the files of these options hold. The `path` is an absolute URL.

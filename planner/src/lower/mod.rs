@@ -22,6 +22,7 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Distinct, Expr, Filter, LogicalPlan, Projection, Union};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
+use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{
     ChangelogMode, JobGraph, JobSettings, LimitSpec, OperatorSpec, split_window_aggregates,
 };
@@ -55,6 +56,9 @@ pub(crate) struct Lowering<'a> {
     is_temporary: bool,
     /// Whether the job maintains a materialized view.
     is_view: bool,
+    /// Whether the node that is being lowered reads an unbounded input, as far as its inputs have been
+    /// lowered. A table or a view that is followed by ticks is bounded by its stored rows.
+    reads_stream: bool,
     rejects: &'a Rejects,
     settings: &'a JobSettings,
     parallelism: usize,
@@ -109,6 +113,7 @@ impl<'a> Lowering<'a> {
             shared: BTreeMap::new(),
             is_temporary: false,
             is_view: false,
+            reads_stream: false,
             settings,
             parallelism,
             results: Results::Changes,
@@ -180,6 +185,9 @@ impl<'a> Lowering<'a> {
     /// Warns that state grows without a bound. `ttl` says what a TTL would expire, and at what cost.
     /// A view gets no such advice, because its rows must equal the result of its query.
     fn warn_of_growth(&mut self, state: &str, ttl: &str) {
+        if self.is_view && !self.reads_stream {
+            return;
+        }
         self.warn(if self.is_view {
             format!("{state} indefinitely, so the state of the view grows with its input")
         } else {
@@ -210,7 +218,16 @@ impl<'a> Lowering<'a> {
 
     /// Lowers a node and its inputs.
     fn lower(&mut self, node: &Derived<'_>) -> Result<Relation> {
+        let before = std::mem::take(&mut self.reads_stream);
+        let lowered = self.lower_node(node);
+        self.reads_stream |= before;
+        lowered
+    }
+
+    fn lower_node(&mut self, node: &Derived<'_>) -> Result<Relation> {
         if let Some(site) = ScanSite::of(node.plan) {
+            let relation = ManagedScan::ticked_relation(&site.table.options);
+            self.reads_stream = !node.properties.bounded && relation.is_none_or(|it| it.is_log);
             return self.site(&self.sites.placed(site, self.lookups));
         }
         match (node.plan, node.inputs.as_slice()) {

@@ -150,7 +150,10 @@ impl StatementParser<'_> {
             {
                 Ok(explained(Box::new(Statement::Table(command))))
             }
-            statement if !analyzes && statement.replacement().is_some() => {
+            statement
+                if !analyzes
+                    && (statement.replacement().is_some() || statement.new_view().is_some()) =>
+            {
                 Ok(explained(Box::new(statement)))
             }
             _ => Err(SqlError::at(

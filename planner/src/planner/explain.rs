@@ -1,13 +1,16 @@
 //! Plans the statements that describe a table or another statement.
 
+use std::collections::BTreeSet;
+
 use rainstorm_catalog::Relation;
+use rainstorm_core::delta_join::DeltaJoin;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::resolve::resolve_query;
-use crate::steps::{Step, TimedStep};
+use crate::steps::{JobPlan, Step, TimedStep};
 use crate::syntax::{NameFilter, ParsedStatement, Statement, TableCommand};
 use crate::{query, show};
 
@@ -94,6 +97,11 @@ impl ScriptPlanner<'_> {
             Statement::Query(select) => {
                 query::explain_select(context, &resolve_query(context, select)?)?
             }
+            _ if let Some((create, freshness)) = statement.new_view() => {
+                let view =
+                    self.definer(true).define_materialized(&self.session, create, freshness)?;
+                plans_of_view(&self.checked_job(&view, create.name.span)?)
+            }
             _ => {
                 let message = "EXPLAIN takes a SELECT or INSERTs";
                 let code = SqlErrorCode::InvalidStatement;
@@ -105,4 +113,23 @@ impl ScriptPlanner<'_> {
         self.push(Step::Rows(show::lines("plan", &text.join("\n\n"))));
         Ok(())
     }
+}
+
+/// Describes the job of a materialized view, and the indexes that its joins may read.
+fn plans_of_view(job: &JobPlan) -> Vec<(String, String)> {
+    let mut lines = BTreeSet::new();
+    for (relation, columns) in job.graph.delta_joins().values().flat_map(DeltaJoin::indexes) {
+        let names = columns.iter().map(|column| relation.schema.field(*column).name().as_str());
+        let kind = if relation.key.starts_with(&columns) { "its key" } else { "a shared index" };
+        lines.insert(format!(
+            "{} ({}): {kind}",
+            relation.name,
+            names.collect::<Vec<_>>().join(", ")
+        ));
+    }
+    let mut plans = vec![query::job_graph(job)];
+    plans.extend(
+        (!lines.is_empty()).then(|| ("indexes".to_owned(), Vec::from_iter(lines).join("\n"))),
+    );
+    plans
 }

@@ -10,10 +10,12 @@ use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{
     ChangelogMode, LimitSpec, OverwriteClause, RestartStrategy, SourceSpec, TargetRead,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::Zone;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
+use super::arrival::depends_on_arrival;
 use super::batch::{self, BatchPlan};
 use super::cursors::{Follower, with_cursors};
 use super::mode::{Inputs, Planned, choose};
@@ -30,7 +32,7 @@ use crate::lower::{Coverage, Lowering, results_for};
 use crate::metadata_columns::MetadataColumns as _;
 use crate::rejects::{Rejects, tables_of};
 use crate::resolve::resolve_insert;
-use crate::rewrite::{Optimization, first_rows, keep_all_groups, rewrite};
+use crate::rewrite::{Optimization, first_rows, keep_all_groups, rewrite, with_delta_joins};
 use crate::settings::{RuntimeMode, Settings};
 use crate::steps::JobPlan;
 use crate::stream::{Results, derive};
@@ -122,13 +124,7 @@ impl BoundInsert {
         table: &TableDefinition,
     ) -> Result<Self, SqlErrors> {
         let span = insert.table.span;
-        if let Some(feature) = table.enforced_feature() {
-            let message = format!(
-                "a statement set that writes '{}', which has {feature}, is not supported",
-                table.name
-            );
-            return Err(unsupported(span, message).with_help("run the INSERT by itself").into());
-        }
+        refuse_enforced_features(table, span)?;
         let declared = target_of(context, insert, table);
         let table = &Arc::new(declared.for_sink().map_err(|error| error.or_at(span))?);
         let place =
@@ -165,6 +161,7 @@ impl BoundInsert {
                 Coverage::Preferred => plan,
                 Coverage::All => settled(plan, results).map_err(place)?,
             };
+            let plan = with_joins_for(table, context, plan, results).map_err(place)?;
             if awaited {
                 check_watermark(&plan, results, table)
                     .map_err(|error| from_datafusion(&error, span))?;
@@ -271,6 +268,15 @@ impl Follower for BoundInsert {
     }
 }
 
+/// Refuses a table whose constraints only an INSERT that runs by itself can enforce.
+fn refuse_enforced_features(table: &TableDefinition, span: Span) -> Result<(), SqlErrors> {
+    let Some(feature) = table.enforced_feature() else { return Ok(()) };
+    let name = &table.name;
+    let message =
+        format!("a statement set that writes '{name}', which has {feature}, is not supported");
+    Err(unsupported(span, message).with_help("run the INSERT by itself").into())
+}
+
 /// Analyzes the bound query of an INSERT, and converts its columns to those of the table's sink.
 pub(super) fn assigned(
     context: QueryContext<'_>,
@@ -287,6 +293,20 @@ pub(super) fn assigned(
     let plan = assign::to_sink(context, plan, declared, sink).map_err(place)?;
     check_constants(&plan).map_err(place)?;
     Ok(plan)
+}
+
+/// Gives the query of a materialized view its delta joins. They emit their rows in no order.
+fn with_joins_for(
+    table: &TableDefinition,
+    context: QueryContext<'_>,
+    plan: LogicalPlan,
+    results: Results,
+) -> Result<LogicalPlan, DataFusionError> {
+    let may_have_them = table.output_of().is_some()
+        && context.session.settings.has_delta_joins()
+        && context.semantics().version >= SemanticsVersion::V4
+        && !depends_on_arrival(&plan)?;
+    if may_have_them { with_delta_joins(plan, results) } else { Ok(plan) }
 }
 
 /// Separates LIMIT and OFFSET from a query, unless its rows must be sorted first.

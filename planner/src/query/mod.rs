@@ -203,7 +203,8 @@ fn logical_plan(plans: &[(&LogicalPlan, Results)]) -> Result<(String, String), S
     Ok(("logical plan".to_owned(), logical.join("\n\n")))
 }
 
-fn job_graph(job: &JobPlan) -> (String, String) {
+/// Returns the title and the text of a job in EXPLAIN.
+pub(crate) fn job_graph(job: &JobPlan) -> (String, String) {
     let mut graph = graph_text(&job.graph);
     for warning in &job.warnings {
         graph.push_str("\nWarning: ");

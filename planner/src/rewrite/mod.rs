@@ -46,7 +46,7 @@ pub(crate) use self::batch::optimize_batch;
 pub(crate) use self::expression::fallible::can_fail;
 pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
-pub(crate) use self::joins::JoinOrder;
+pub(crate) use self::joins::{JoinOrder, is_delta_join, with_delta_joins};
 use self::overrides::eliminate_empty::EliminateEmpty;
 use self::overrides::extract_join_keys::ExtractJoinKeys;
 pub(crate) use self::overrides::generated_names::last_taken_number;

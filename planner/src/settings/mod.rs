@@ -313,6 +313,12 @@ impl Settings {
         self.value(keys::EMPTY_AGGREGATES).eq_ignore_ascii_case("true")
     }
 
+    /// Returns whether `table.optimizer.delta-join.strategy` is `auto`, and no state expires.
+    pub(crate) fn has_delta_joins(&self) -> bool {
+        self.value(keys::DELTA_JOINS).eq_ignore_ascii_case("auto")
+            && self.job_settings().state_ttl.is_none()
+    }
+
     /// Returns `table.optimizer.join-reorder-enabled`.
     pub(crate) fn reorders_joins(&self) -> bool {
         self.value(keys::REORDER_JOINS).eq_ignore_ascii_case("true")

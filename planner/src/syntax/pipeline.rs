@@ -165,6 +165,13 @@ impl Statement {
             None
         }
     }
+
+    /// Returns the definition and the freshness of a plain CREATE MATERIALIZED VIEW.
+    pub(crate) fn new_view(&self) -> Option<(&CreateView, Option<Duration>)> {
+        let Self::Materialized(command) = self else { return None };
+        let ViewCommand::Create(create, freshness) = &**command else { return None };
+        Some((create, *freshness))
+    }
 }
 
 impl ViewCommand {

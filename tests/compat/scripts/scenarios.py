@@ -705,6 +705,39 @@ class Indexes(Scenario):
         return {"people": query("SELECT * FROM people"), "notes": last}
 
 
+class DeltaJoins(Scenario):
+    """A delta join whose inputs have changed since it stopped, and a scan in two shares."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""SET 'parallelism.default' = '2';
+            CREATE TABLE customers (id INT PRIMARY KEY, name STRING);
+            CREATE TABLE orders (id INT PRIMARY KEY, customer INT, amount INT);
+            INSERT INTO customers VALUES (1, 'Ada'), (2, 'Bo');
+            INSERT INTO orders VALUES (1, 1, 10), (2, 1, 20), (3, 3, 40);
+            CREATE MATERIALIZED VIEW total AS SELECT SUM(amount) AS amount FROM orders;
+            CREATE MATERIALIZED VIEW spent AS SELECT c.name, SUM(o.amount) AS amount
+            FROM customers c LEFT JOIN orders o ON o.customer = c.id GROUP BY c.name;
+            ALTER MATERIALIZED VIEW spent SUSPEND;
+            INSERT INTO customers VALUES (3, 'Cy');
+            UPDATE orders SET customer = 2 WHERE id = 2""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in ("customers", "orders")}
+
+    def commands(self) -> list[Command]:
+        text = """ALTER MATERIALIZED VIEW spent RESUME;
+            INSERT INTO orders VALUES (4, 3, 80); DELETE FROM orders WHERE id = 1; FLUSH"""
+        return [["sql", "-c", text]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the views, whose jobs never finish."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in ("spent", "total")}
+
+
 class Cursors(Scenario):
     """A stopped job whose table and view have changed since, and a view with a temporal join."""
 
@@ -1034,6 +1067,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Pipeline("pipeline"),
         Objects("objects"),
         Indexes("indexes"),
+        DeltaJoins("delta_joins"),
         Cursors("cursors"),
         Iceberg("iceberg"),
         Grants("grants"),

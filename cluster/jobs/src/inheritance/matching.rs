@@ -7,7 +7,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector;
-use rainstorm_core::connector::timeline::{ManagedScan, Reads};
+use rainstorm_core::connector::timeline::{DeltaInput, ManagedScan, Reads};
 use rainstorm_core::graph::{
     AggregateCall, ChangelogJoinSpec, ChangelogMode, Emit, OperatorNode, OperatorSpec, Ranking,
     SourceSpec, TopNSpec, Value, canonical_expression, canonical_type,
@@ -77,12 +77,26 @@ pub(super) fn are_alike(old: &SourceSpec, new: &SourceSpec) -> bool {
         let filters = source.filters.iter().map(|filter| canonical_expression(filter, &table));
         let request = source.request();
         let removal = request.last_removal.filter(|_| following.is_none_or(Reads::has_lines));
-        (options, following, filters.collect::<Vec<_>>(), source.limit, removal)
+        let is_silent = DeltaInput::of(&source.options).is_some();
+        (options, following, filters.collect::<Vec<_>>(), source.limit, removal, is_silent)
     };
     old.query.is_none() && new.query.is_none() && describe(old) == describe(new)
 }
 
 impl Pair<'_> {
+    /// Compares two joins of delta joins. Their state has no rows, so it fits only the same result.
+    pub(super) fn matched_without_rows(mut self) -> Result<Matched<Match>> {
+        let may_differ = std::mem::replace(&mut self.may_differ, vec![false; 2]).contains(&true);
+        Ok(match self.matched()? {
+            Ok(Match { outputs: Some(outputs), .. }) => {
+                Ok(Match { transfer: Transfer::Whole, outputs: Some(outputs), emitting: None })
+            }
+            Ok(_) => self.changed(),
+            Err(cause) if may_differ => Err(format!("{cause}, and that join stores no rows")),
+            Err(cause) => Err(cause),
+        })
+    }
+
     pub(super) fn matched(&self) -> Result<Matched<Match>> {
         for (port, (old, new)) in self.old.ports.iter().zip(self.new.ports).enumerate() {
             let is_filtered_alike = |(old, new): (&Flow, &Flow)| {

@@ -22,6 +22,7 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector;
 use rainstorm_core::connector::timeline::ManagedSink;
+use rainstorm_core::delta_join::delta_join_numbers;
 use rainstorm_core::graph::{
     JobGraph, Node, NodeKind, OperatorSpec, RequiredDistribution, SinkTarget, SourceSpec, lineages,
 };
@@ -52,12 +53,36 @@ enum Fate {
     New(String),
 }
 
+/// What a node stores if it is a regular join.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum JoinStorage {
+    /// Its rows. Other nodes have this value too.
+    Rows,
+    /// The positions in its inputs, because it is the root of a delta join.
+    Positions,
+    /// Nothing, because it is below such a root.
+    Nothing,
+}
+
+fn join_storage(nodes: &[Node<'_>]) -> Vec<JoinStorage> {
+    let numbers = delta_join_numbers(nodes);
+    let storage = |(index, number): (usize, &Option<usize>)| match number {
+        None => JoinStorage::Rows,
+        Some(_) if numbers[index + 1..].contains(number) => JoinStorage::Nothing,
+        Some(_) => JoinStorage::Positions,
+    };
+    numbers.iter().enumerate().map(storage).collect()
+}
+
 /// What a new job inherits.
 pub struct Inheritance<'a> {
     predecessor: Predecessor<'a>,
     graph: &'a JobGraph,
     old: Vec<Node<'a>>,
     new: Vec<Node<'a>>,
+    /// How each node stores the rows that it joins.
+    old_storage: Vec<JoinStorage>,
+    storage: Vec<JoinStorage>,
     /// The flows into each port of each node.
     old_ports: Vec<Vec<Vec<Flow>>>,
     ports: Vec<Vec<Vec<Flow>>>,
@@ -94,6 +119,8 @@ impl<'a> Inheritance<'a> {
         let mut inheritance = Self {
             predecessor,
             graph,
+            old_storage: join_storage(&old),
+            storage: join_storage(&new),
             old,
             new,
             old_ports,
@@ -236,12 +263,15 @@ impl<'a> Inheritance<'a> {
             let NodeKind::Operator(operator) = &node.kind else { continue };
             let old = Side { node: operator, ports: &self.old_ports[place] };
             if old.node.spec.facts().name != new.node.spec.facts().name
+                || self.old_storage[place] != self.storage[index]
                 || !old.ports.iter().zip(new.ports).all(|(old, new)| self.have_same_roots(old, new))
             {
                 continue;
             }
             let ttl = self.graph.settings.state_ttl;
-            match (Pair { old, new, may_differ: may_differ.to_vec(), ttl }).matched()? {
+            let pair = Pair { old, new, may_differ: may_differ.to_vec(), ttl };
+            let has_rows = self.storage[index] == JoinStorage::Rows;
+            match if has_rows { pair.matched()? } else { pair.matched_without_rows()? } {
                 Ok(found) if self.is_usable(&found) => return Ok(Fate::Kept(place, found)),
                 Ok(_) => {}
                 Err(clause) => cause = clause,
@@ -370,6 +400,7 @@ impl<'a> Inheritance<'a> {
         let is_sink = matches!(self.new[index].kind, NodeKind::Sink(_));
         let schema = match &self.new[index].kind {
             NodeKind::Sink(_) => view_columns(&self.new[index])?,
+            _ if self.storage[index] != JoinStorage::Rows => return None,
             NodeKind::Operator(it) if keys_of(&it.spec, port).is_some() => &it.inputs[port],
             _ => return None,
         };

@@ -12,6 +12,7 @@ use rainstorm_jobs::{
     CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, OperatorKey,
     Prepared, RestorePoint, SourceState, restore,
 };
+use rainstorm_relation::into_shares;
 use rainstorm_runtime::batch_query::source_of;
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +22,7 @@ use super::committer::Committer;
 use super::leases::first_splits;
 use super::outboxes::Outboxes;
 use super::sources::InitialSplits;
+use super::view_plan::may_divide;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
 use crate::registry::job::Job;
@@ -266,6 +268,13 @@ impl Preparation {
                 }
                 None => source.splits(stage.parallelism).await?,
             };
+            // A worker of release 0.3 cannot read a share.
+            let timeline = self.runner.timeline().if_open();
+            if may_divide(&self.graph, stage) && timeline.is_some_and(|open| open.uses_version_4())
+            {
+                let shares = found.into_iter().map(|split| into_shares(split, stage.parallelism));
+                found = shares.collect::<Result<Vec<_>>>()?.concat();
+            }
             // With a watermark, the rows of a later part would wait in state until all earlier
             // parts are read.
             let is_ordered = spec.watermark.is_some() || self.graph.shows_order(stage.id);

@@ -13,9 +13,9 @@ use rainstorm_base::time::Instant;
 use rainstorm_core::connector::Committable;
 use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_jobs::{
-    CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message,
+    CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message, OperatorKey,
 };
-use rainstorm_relation::Part;
+use rainstorm_relation::{Part, check_shares};
 use rainstorm_timeline::{Opener, Timeline, Timestamp, ViewCommit, ViewJob};
 use tokio::runtime::Handle;
 
@@ -150,7 +150,13 @@ impl View {
         let commit = self.attached.as_ref().zip(held).map(|((timeline, job), held)| {
             let (timeline, plan) = (Arc::clone(timeline), Arc::clone(&self.plan));
             let json = manifest.to_json(held);
+            let divided =
+                plan.ticked.iter().filter_map(|id| manifest.sources.get(&OperatorKey(*id)));
+            let shares = divided
+                .filter(|source| source.splits.len() > 1)
+                .try_for_each(|source| check_shares(&source.splits));
             job.commit_when(async move {
+                shares?;
                 let parts = changes_of(output, &plan, &timeline).await?;
                 Ok(ViewCommit { tick, number, manifest: json?.into(), parts, is_restless })
             })

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_core::connector::WatermarkOptions;
-use rainstorm_core::connector::timeline::{ManagedScan, ManagedSink, Reads};
+use rainstorm_core::connector::timeline::{Following, ManagedScan, ManagedSink, Reads};
 use rainstorm_core::connector::{Connector, named};
-use rainstorm_core::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec};
+use rainstorm_core::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec, Stage};
 use rainstorm_core::{Error, OperatorId, Result};
 use rainstorm_jobs::Prepared;
 use rainstorm_timeline::{Definition, Input, Opener, Timeline, ViewSpec};
 
 use super::committer::tables;
+
+/// No sink has this id, so the committables of an external table stay in the checkpoint.
+const NO_SINK: OperatorId = OperatorId(0);
 
 /// The view that a job maintains.
 #[derive(Debug)]
@@ -62,8 +65,7 @@ impl ViewPlan {
             uses_clock: operators().any(|spec| matches!(spec, OperatorSpec::TimeFilter(_))),
         };
         let ManagedSink { relation, has_upserts, is_external } = mark;
-        // No sink has this id, so the committables of an external table stay in the checkpoint.
-        let sink = if is_external { OperatorId(0) } else { sink };
+        let sink = if is_external { NO_SINK } else { sink };
         let notifies = is_external && named(connector).is_some_and(Connector::notifies);
         Some(Self { relation, has_upserts, sink, ticked, has_timers, notifies, spec })
     }
@@ -91,6 +93,22 @@ impl ViewPlan {
 #[doc(hidden)]
 pub fn view_of(graph: &JobGraph) -> Option<(Arc<Definition>, ViewSpec)> {
     ViewPlan::of(graph).map(|plan| (plan.relation, plan.spec))
+}
+
+/// Returns whether the first rows of a stage's source may be divided among its subtasks: it is the ticked
+/// input of a materialized view, and nothing depends on the order of these rows.
+pub(super) fn may_divide(graph: &JobGraph, stage: &Stage) -> bool {
+    let is_unordered = |spec: &SourceSpec| {
+        let following = input_of(spec).map(|input| input.following);
+        let request = spec.request();
+        matches!(following, Some(Following::Insertions | Following::Changes))
+            && spec.watermark.is_none()
+            && !(request.feeds_lookups || request.wants_positions)
+    };
+    let takes_any_order = |view: ViewPlan| view.sink != NO_SINK && !view.has_upserts;
+    stage.source.as_ref().is_some_and(is_unordered)
+        && !graph.needs_order_of_insertions(stage.id)
+        && ViewPlan::of(graph).is_some_and(takes_any_order)
 }
 
 /// Returns the managed input that a source follows by ticks.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, Float64Array, Int64Array, ListArray, MapBuilder, RecordBatch, StringArray,
-    StringBuilder, StructArray,
+    ArrayRef, Float64Array, Int64Array, ListArray, ListBuilder, MapBuilder, RecordBatch,
+    StringArray, StringBuilder, StructArray,
 };
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{DataType, Field};
@@ -16,7 +16,7 @@ use rainstorm_proto::client::Job;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_sql_service::show::members::table_of_members;
-use rainstorm_sql_service::{PipelineReport, ViewStatus};
+use rainstorm_sql_service::{PipelineReport, ViewIndex, ViewStatus};
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
@@ -90,6 +90,20 @@ impl<'a, T> Columns<'a, T> {
             ListArray::try_new(element.into(), offsets, Arc::new(StructArray::from(rows)), None)?;
         self.columns.push((name, Arc::new(arrays)));
         Ok(self)
+    }
+
+    /// Adds a column of arrays of texts.
+    fn texts<I: IntoIterator<Item = &'a String>>(
+        mut self,
+        name: &'static str,
+        of: impl Fn(&'a T) -> I,
+    ) -> Self {
+        let mut arrays = ListBuilder::new(StringBuilder::new());
+        for item in self.items {
+            arrays.append_value(of(item).into_iter().map(Some));
+        }
+        self.columns.push((name, Arc::new(arrays.finish())));
+        self
     }
 
     pub(super) fn finish(self) -> Rows {
@@ -226,6 +240,15 @@ pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> R
         .text("job_id", |view| &view.job_id)
         .optional_text("error", |view| view.error.as_ref())
         .map("settings", |view| view.settings.iter().map(|(key, value)| (&**key, &**value)))?
+        .finish()
+}
+
+pub(super) fn view_indexes(indexes: &[ViewIndex]) -> Rows {
+    Columns::of(indexes)
+        .text("relation", |index| &index.relation)
+        .texts("columns", |index| &index.columns)
+        .count("stored_bytes", |index| index.stored_bytes)
+        .texts("views", |index| &index.views)
         .finish()
 }
 

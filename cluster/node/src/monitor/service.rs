@@ -36,6 +36,12 @@ impl Monitor {
                     views.map_err(|error| Status::failed_precondition(error.to_string()))?;
                 rows::materialized_views(&views, self.node.clock.now_ms())
             }
+            "view_indexes" => {
+                let indexes = Box::pin(leader()?.view_indexes()).await;
+                let indexes =
+                    indexes.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                rows::view_indexes(&indexes)
+            }
             "pipelines" => {
                 let reports = Box::pin(leader()?.pipelines()).await;
                 let reports =

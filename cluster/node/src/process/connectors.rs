@@ -8,7 +8,7 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::storage::{LocalStore, Storage};
 use rainstorm_jobs::location::CheckpointFiles;
-use rainstorm_sql_service::timeline_link;
+use rainstorm_sql_service::{SharedIndexes, timeline_link};
 
 use crate::context::Context;
 use crate::monitor::ClusterTables;
@@ -26,7 +26,7 @@ impl Context {
         let storage = if self.standard_input { storage.with_standard_input() } else { storage };
         let storage = storage.with_system(Arc::new(ClusterTables(self.clone())));
         let timeline = timeline_link(self.leader.clone(), Arc::clone(&self.clock));
-        let storage = storage.with_extension(timeline);
+        let storage = storage.with_extension(timeline).with_extension(SharedIndexes::default());
         Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
     }
 

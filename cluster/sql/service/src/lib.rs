@@ -67,6 +67,9 @@ mod upgrade;
 #[doc(hidden)]
 pub mod users;
 
+#[doc(hidden)]
+pub use rainstorm_relation::SharedIndexes;
+
 pub use self::answer::consolidate::Consolidator;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use self::compat::Fold;
@@ -82,6 +85,8 @@ pub use self::master::Master;
 pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]
 pub use self::script::sources::health::SourceHealth;
+#[doc(hidden)]
+pub use self::script::views::indexes::ViewIndex;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;

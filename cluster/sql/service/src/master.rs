@@ -22,6 +22,7 @@ use crate::script::purge::Purges;
 use crate::script::reading::Relations;
 use crate::script::sessions::Sessions;
 use crate::script::sources::health::SourceHealth;
+use crate::script::views::indexes::ViewIndex;
 use crate::script::views::status::ViewStatus;
 use crate::script::write::Writes;
 use crate::script::{self, Scripts};
@@ -126,6 +127,16 @@ impl Master {
     /// If the catalog cannot be read.
     pub async fn materialized_views(&self) -> Result<Vec<ViewStatus>, Error> {
         self.scripts.pipelines.view_statuses().await
+    }
+
+    /// Describes the indexes that the joins of views read.
+    ///
+    /// # Errors
+    /// If the catalog or the files of an index cannot be read.
+    #[doc(hidden)]
+    pub async fn view_indexes(&self) -> Result<Vec<ViewIndex>, Error> {
+        let timeline = self.coordinator.runner.timeline().open().await?;
+        self.scripts.pipelines.view_indexes(&timeline).await
     }
 
     /// Describes the sinks, each of which has the states of a view.

@@ -1,5 +1,7 @@
 //! Materialized views, tables without a connector, and SUBSCRIBE.
 
+mod builds;
+mod delta_joins;
 mod drafts;
 mod failures;
 mod first_update;

@@ -449,13 +449,18 @@ impl Schedule {
         self.relations.get(&id).map_or(0, |relation| relation.spans.len())
     }
 
+    /// Returns the ticks that the views of a relation have yet to complete.
+    pub(crate) fn ticks_of_readers(&self, id: RelationId) -> BTreeSet<Timestamp> {
+        let views = self.dependents(id).filter_map(|dependent| self.view(dependent));
+        views.flat_map(|view| view.queue.iter().copied()).collect()
+    }
+
     /// Forgets the history of a relation that no tick needs. From now on it is read only with all its
     /// changes, or at the returned timestamps.
     pub(crate) fn trim(&mut self, id: RelationId) -> BTreeSet<Timestamp> {
         let readers = self.demands.values().filter(|demand| demand.relations.contains(&id));
-        let views = self.dependents(id).filter_map(|dependent| self.view(dependent));
-        let ticks = views.flat_map(|view| view.queue.iter().copied());
-        let held: BTreeSet<_> = readers.map(|demand| demand.after).chain(ticks).collect();
+        let mut held = self.ticks_of_readers(id);
+        held.extend(readers.map(|demand| demand.after));
         self.relations.entry(id).and_modify(|relation| relation.spans.retain(&held));
         held
     }

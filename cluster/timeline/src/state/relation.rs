@@ -96,6 +96,9 @@ pub(crate) struct Relation {
     /// For an `http` table, the offset after its last row from each timestamp on.
     pub(crate) ends: Vec<(Timestamp, u64)>,
     pub(crate) followers: BTreeMap<u64, Position>,
+    /// The rows that views have been given for their present ticks. All readers of a tick get the same files
+    /// and changes, which are not deleted meanwhile.
+    pub(crate) pinned: BTreeMap<Timestamp, Snapshot>,
     /// Its last change that a statement has read or waited for.
     pub(crate) shown: Cell<Timestamp>,
     /// The timestamps up to which flushes have tried to write its present files. Any of them may
@@ -140,6 +143,7 @@ impl Relation {
             bases,
             ends,
             followers,
+            pinned: BTreeMap::new(),
             shown: Cell::default(),
             attempts: BTreeSet::new(),
             is_suspect: false,
@@ -315,6 +319,7 @@ impl Relation {
         now: Timestamp,
     ) -> Vec<Arc<Change>> {
         let history = self.fit_history(now);
+        self.pinned.retain(|tick, _| held.contains(tick));
         retain_needed(&mut self.bases, held);
         retain_needed(&mut self.ends, held);
         let Some((from, files)) = self.bases.first() else { return Vec::new() };

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
+use datafusion::physical_expr::PhysicalExprRef;
 
+use super::indexed::IndexedInput;
 use super::timeline::Timestamp;
 use super::{Lease, Read, RowDetails, Source, SourceRef, Split, SplitReader};
 use crate::Result;
@@ -99,6 +101,15 @@ pub trait SplitEnumerator: Debug + Send + Sync {
     /// # Errors
     /// `External` or `Invalid`.
     async fn reader(&self) -> Result<Box<dyn SourceReader>>;
+
+    /// Returns the table as the input of a delta join, if it can be one.
+    ///
+    /// # Errors
+    /// `Invalid` outside a cluster.
+    #[doc(hidden)]
+    fn indexed(&self) -> Result<Option<Box<dyn IndexedInput>>> {
+        Ok(None)
+    }
 }
 
 /// Rows of one split.
@@ -123,6 +134,11 @@ pub trait SourceReader: Send {
     /// # Errors
     /// `Restore` if the position is invalid, and `External`.
     fn add(&mut self, split: &Split) -> Result<()>;
+
+    /// Announces that the task drops the rows that fail a filter, so the reader may leave them out. The
+    /// filter is over the columns of the source, and cannot raise an error.
+    #[doc(hidden)]
+    fn expect_filter(&mut self, _filter: PhysicalExprRef) {}
 
     /// Waits for rows from one of the `wanted` splits, and prefers the earlier ones in that list.
     /// The reader buffers a bounded amount of each other split. It also returns a fetch without

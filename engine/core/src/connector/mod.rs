@@ -45,6 +45,8 @@ mod error_policy;
 #[doc(hidden)]
 pub mod files;
 #[doc(hidden)]
+pub mod indexed;
+#[doc(hidden)]
 pub mod inference;
 mod layout;
 mod lease;

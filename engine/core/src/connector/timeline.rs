@@ -3,7 +3,7 @@
 //! A *managed relation* is a table without a connector, an `http` table or a materialized view. It
 //! is identified by the URL of its directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,9 +20,11 @@ type Values = BTreeMap<String, String>;
 
 /// The directory that holds the directories of tables without a connector and of views.
 pub const DIRECTORY: &str = "sdfs:///tables";
-/// The keys under which a [`ManagedScan`], a [`Cursor`] and a [`ManagedSink`] are encoded among options.
+/// The keys under which a [`ManagedScan`], a [`Cursor`], a [`DeltaInput`] and a [`ManagedSink`] are encoded
+/// among options.
 const SCAN: &str = "managed scan";
 const CURSOR: &str = "managed cursor";
+const DELTA_INPUT: &str = "managed delta input";
 const SINK: &str = "managed sink";
 
 /// A moment of the timeline: microseconds since 1970 by the leader's clock, or later.
@@ -165,6 +167,17 @@ impl Definition {
     pub fn key_names(&self) -> Vec<&str> {
         self.key.iter().map(|index| self.schema.field(*index).name().as_str()).collect()
     }
+
+    /// Returns the columns of the index that finds rows by some `columns` of a reader's schema: the key or its
+    /// beginning if possible, and otherwise these columns in the relation's order.
+    #[doc(hidden)]
+    pub fn index_on(&self, reader: &Schema, columns: &[usize]) -> Option<Vec<usize>> {
+        let position = |column: &usize| self.schema.index_of(reader.field(*column).name()).ok();
+        let stored: BTreeSet<usize> = columns.iter().map(position).collect::<Option<_>>()?;
+        let prefix = self.key.iter().take_while(|column| stored.contains(column)).count();
+        let uses_key = prefix > 0 && [self.key.len(), stored.len()].contains(&prefix);
+        Some(if uses_key { self.key[..prefix].to_vec() } else { stored.into_iter().collect() })
+    }
 }
 
 /// What a view accepts from one of its inputs.
@@ -260,7 +273,7 @@ impl ManagedScan {
 
     /// Returns whether an option is the mark of a scan or a sink.
     pub fn is_mark(key: &str) -> bool {
-        [SCAN, CURSOR, SINK].contains(&key)
+        [SCAN, CURSOR, DELTA_INPUT, SINK].contains(&key)
     }
 }
 
@@ -287,6 +300,26 @@ impl Cursor {
     /// Adds it to the options of a scan.
     pub fn add_to(&self, options: &mut Values) {
         options.insert(CURSOR.to_owned(), serde_json::json!(self).to_string());
+    }
+}
+
+/// Marks a ticked scan as an input of a [delta join](crate::delta_join).
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeltaInput {
+    /// The number of the delta join within its job.
+    pub join: usize,
+}
+
+impl DeltaInput {
+    /// Returns the mark in the options of a scan.
+    pub fn of(options: &Values) -> Option<Self> {
+        Some(Self { join: options.get(DELTA_INPUT)?.parse().ok()? })
+    }
+
+    /// Adds the mark to the options of a scan.
+    pub fn add_to(self, options: &mut Values) {
+        options.insert(DELTA_INPUT.to_owned(), self.join.to_string());
     }
 }
 

@@ -6,7 +6,7 @@ use datafusion::logical_expr::AggregateUDF;
 use super::check::check_columns;
 use super::explain::{list, terse};
 use super::fields::fields;
-use super::{AggregateCall, JobGraph, SinkTarget, SourceSpec};
+use super::{AggregateCall, JobGraph, OperatorSpec, SinkTarget, SourceSpec};
 use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::{Result, StageId};
 
@@ -79,6 +79,21 @@ impl JobGraph {
         };
         stage.sink.as_ref().is_some_and(goes_by_it)
             || self.outputs(id).any(|edge| self.shows_order(edge.to))
+    }
+
+    /// Returns whether any operator in or behind a stage has a result that depends on the order in which
+    /// insertions arrive. `Materialize` only needs a retraction to follow its row.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_order_of_insertions(&self, id: StageId) -> bool {
+        let needs_order = |spec: &OperatorSpec| match spec {
+            OperatorSpec::Materialize(_) => false,
+            OperatorSpec::TopN(ranking) => ranking.order_by.is_empty(),
+            OperatorSpec::OverAggregate(_) => true,
+            other => other.facts().shows_order == Some(true) || other.facts().follows_clock,
+        };
+        self.stage(id).chain.iter().any(|node| needs_order(&node.spec))
+            || self.outputs(id).any(|edge| self.needs_order_of_insertions(edge.to))
     }
 }
 

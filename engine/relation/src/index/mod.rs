@@ -198,6 +198,19 @@ impl Indexes {
         self.delete(relation.url(), is_kept).await
     }
 
+    /// Returns the size of the stored runs of an index.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn stored_bytes(&self, relation: &Definition, columns: &[usize]) -> Result<u64> {
+        let ending = format!("-{:032x}.run", Layout::new(relation, columns)?.name);
+        let (store, directory) = self.directory_of(relation.url())?;
+        let files: Vec<_> =
+            store.list(Some(&directory)).try_collect().await.map_err(list_failed)?;
+        let own = files.iter().filter(|file| file.location.as_ref().ends_with(&ending));
+        Ok(own.map(|file| file.size).sum())
+    }
+
     /// Deletes all runs of a relation.
     ///
     /// # Errors
@@ -248,6 +261,10 @@ impl Indexes {
         let (store, directory) = self.directory_of(relation.url())?;
         Ok((store, directory.join(format!("{file:032x}-{layout:032x}.run"))))
     }
+}
+
+fn list_failed(error: object_store::Error) -> Error {
+    Error::storage("list the files of an index", error)
 }
 
 fn sweep_failed(error: object_store::Error) -> Error {

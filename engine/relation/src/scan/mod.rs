@@ -2,9 +2,10 @@
 //!
 //! A scan first finds the rows that have been retracted or replaced. It reads for that only the
 //! changes, the deltas of a relation with a key, and the files that may have a retracted row. All
-//! other files are then read as in any table. `source` divides a scan into splits.
+//! other files are then read as in any table. `source` divides a scan into splits, and `pieces` into streams.
 
 mod bounds;
+pub(super) mod pieces;
 mod readers;
 pub(super) mod source;
 
@@ -72,6 +73,17 @@ impl ScanSpec {
             filters: Vec::new(),
             limit: None,
         }
+    }
+
+    /// Leaves out rows that fail a filter over the wanted columns. Conditions on nested values are ignored.
+    pub(super) fn filtered(self, filter: &Arc<dyn PhysicalExpr>) -> Self {
+        let plain = columns_where(&self.output, |field| !field.data_type().is_nested());
+        let mut filters: Vec<_> = split_conjunction(filter).into_iter().cloned().collect();
+        filters.retain(|filter| {
+            let columns = collect_columns(filter);
+            !columns.is_empty() && columns.iter().all(|column| has_column(&plain, column.name()))
+        });
+        Self { declared: union(&self.declared, &plain), filters, ..self }
     }
 }
 

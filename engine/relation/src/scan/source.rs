@@ -223,7 +223,7 @@ impl RowsSource {
     }
 }
 
-async fn whole_files(scan: &Scan) -> Result<Arc<WholeFiles>> {
+pub(super) async fn whole_files(scan: &Scan) -> Result<Arc<WholeFiles>> {
     let (current, mut columns) = (scan.plan().await?.current.clone(), nullable(&scan.output));
     if let Some(current) = &current {
         columns = union(&columns, &current.columns);

@@ -46,6 +46,7 @@ use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
+pub(crate) use join::delta_join::DeltaJoin;
 pub(crate) use join::probe::match_counts::MatchCounts;
 pub use output::Output;
 pub use rainstorm_core::graph::split_window_aggregates;
@@ -191,6 +192,11 @@ pub trait Operator: Send {
     /// Announces that only the key of a retraction is used, so its other values must not cause an
     /// error.
     fn expect_deletions(&mut self) {}
+
+    /// Announces that nobody sees the output before the next barrier, as in a materialized view. An
+    /// operator that buffers changes then need not flush by itself.
+    #[doc(hidden)]
+    fn expect_barriers(&mut self) {}
 
     /// Returns whether the operator is ready for rows from `port`. While it is not, the task
     /// leaves them in their channels. The default is always ready.

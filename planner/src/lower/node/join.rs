@@ -19,6 +19,7 @@ use crate::lower::expr::renumber;
 use crate::lower::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of};
 use crate::lower::{Coverage, Lowering};
+use crate::rewrite::is_delta_join;
 use crate::stream::{
     Bounds, Derived, JoinMethod, RowWindow, StateTtl, WindowPairs, conditions, unaliased,
 };
@@ -226,13 +227,13 @@ impl Lowering<'_> {
             horizon,
         };
         self.warn_of_state(&spec, known, &sides)?;
-        self.add_join(
-            OperatorSpec::ChangelogJoin(spec),
-            join.join_type,
-            &sides,
-            node.properties.changes,
-            Zone::UTC,
-        )
+        let (spec, changelog) = (OperatorSpec::ChangelogJoin(spec), node.properties.changes);
+        let mut joined = self.join_node(spec, join.join_type, &sides, changelog)?;
+        if is_delta_join(node.plan) {
+            (joined.parallelism, joined.partitioned) = (1, None);
+        }
+        let columns = joined_columns(&sides, join.join_type, &self.flow)?;
+        Ok(Relation { nodes: vec![self.flow.add(joined)], columns, pending: None })
     }
 
     /// Warns if the join keeps rows indefinitely. An append-only side is not kept once the other
@@ -291,6 +292,18 @@ impl Lowering<'_> {
         changelog: ChangelogMode,
         zone: Zone,
     ) -> Result<Relation> {
+        let node = self.join_node(spec, join_type, sides, changelog)?;
+        let columns = joined_columns(sides, join_type, &self.flow)?;
+        Ok(Relation { nodes: vec![self.flow.add_in(zone, node)], columns, pending: None })
+    }
+
+    fn join_node(
+        &self,
+        spec: OperatorSpec,
+        join_type: JoinType,
+        sides: &Sides,
+        changelog: ChangelogMode,
+    ) -> Result<FlowNode> {
         let Sides { left, right, on } = sides;
         let (left_keys, right_keys): (Vec<_>, Vec<_>) = on.iter().copied().unzip();
         let keyed = !on.is_empty();
@@ -301,7 +314,7 @@ impl Lowering<'_> {
             join_type,
             JoinType::Right | JoinType::Full | JoinType::RightSemi | JoinType::RightAnti
         );
-        let node = FlowNode {
+        Ok(FlowNode {
             kind: FlowKind::Operator(spec),
             ports: vec![
                 Port { from: left.nodes.clone(), distribution: distribution(left_keys.clone()) },
@@ -311,9 +324,7 @@ impl Lowering<'_> {
             changelog,
             parallelism: self.tasks_for(&sides.on),
             partitioned: (keyed && keeps_keys).then_some(left_keys),
-        };
-        let columns = joined_columns(sides, join_type, &self.flow)?;
-        Ok(Relation { nodes: vec![self.flow.add_in(zone, node)], columns, pending: None })
+        })
     }
 }
 

@@ -3,10 +3,12 @@
 //! - `graph` takes a tree of joins apart, and builds it in another order.
 //! - `sizes` estimates the inputs, and `order` chooses the order.
 //! - `narrowing` keeps the columns and changes that nothing needs out of joins.
+//! - `delta` lets the joins of a view look up shared indexes.
 //!
 //! These rewrites change the state of a job, and depend on the sizes of tables. So each is a
 //! [choice](crate::infer::choose) that the job stores. A restored job makes only the stored ones.
 
+mod delta;
 mod graph;
 mod narrowing;
 mod order;
@@ -19,6 +21,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use sqlparser::ast::{ObjectName, Query, Select, Visitor};
 
+pub(crate) use self::delta::{is_delta_join, with_delta_joins};
 use self::graph::{JoinGraph, continues_in};
 pub(super) use self::narrowing::narrow_joins;
 use crate::context::{QueryContext, Session};

@@ -74,6 +74,7 @@ pub(crate) const SEARCH_PATH: &str = "search_path";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
+pub(super) const DELTA_JOINS: &str = "table.optimizer.delta-join.strategy";
 pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
 pub(super) const VIEW_BARRIERS: &str = "table.optimizer.view-barriers";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
@@ -441,6 +442,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "UTC",
         kind: Kind::TimeZone,
         description: "session time zone: how instants are shown, and where their days begin",
+    },
+    Key {
+        name: DELTA_JOINS,
+        default: "auto",
+        kind: Kind::OneOf(&["auto", "none"]),
+        description: "whether the joins of a new view look up shared indexes instead of storing rows",
     },
     Key {
         name: REORDER_JOINS,

@@ -16,11 +16,13 @@ pub(crate) enum Shape {
     JoinCount,
     LeftJoin,
     SemiJoin,
+    AntiJoin,
+    OuterSelfJoin,
     TopTwo,
 }
 
 impl Shape {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Filter,
         Self::Sum,
         Self::Max,
@@ -30,6 +32,8 @@ impl Shape {
         Self::JoinCount,
         Self::LeftJoin,
         Self::SemiJoin,
+        Self::AntiJoin,
+        Self::OuterSelfJoin,
         Self::TopTwo,
     ];
 }
@@ -68,6 +72,13 @@ impl Query {
             Shape::SemiJoin => {
                 format!("SELECT k, v FROM {x} WHERE k IN (SELECT k FROM {right} WHERE v > 4)")
             }
+            Shape::AntiJoin => format!(
+                "SELECT k, v FROM {x} WHERE NOT EXISTS (SELECT 1 FROM {right} y WHERE y.k = x.k AND y.v > x.v)"
+            ),
+            Shape::OuterSelfJoin => format!(
+                "SELECT x.k, COUNT(y.v) AS v FROM {x} JOIN {left} z ON z.k = x.k \
+                 LEFT JOIN {right} y ON y.k = z.v GROUP BY x.k"
+            ),
             Shape::TopTwo => format!(
                 "SELECT k, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) \
                  AS place FROM {x}) ranked WHERE place <= 2"
@@ -104,6 +115,16 @@ impl Query {
             Shape::SemiJoin => {
                 let keys: BTreeSet<_> = right().filter(|(_, v)| *v > 4).map(|(k, _)| k).collect();
                 left.filter(|(k, _)| keys.contains(k)).collect()
+            }
+            Shape::AntiJoin => {
+                let greatest = reduce(right(), i64::max);
+                left.filter(|(k, v)| greatest.get(k).is_none_or(|greatest| greatest <= v)).collect()
+            }
+            Shape::OuterSelfJoin => {
+                let counts = reduce(right().map(|(k, _)| (k, 1)), i64::wrapping_add);
+                let matches = pairs_of(&self.left).map(|(k, v)| (k, *counts.get(&v).unwrap_or(&0)));
+                let matches = reduce(matches, i64::wrapping_add);
+                reduce(left.map(|(k, _)| (k, matches[&k])), i64::wrapping_add).into_iter().collect()
             }
             Shape::TopTwo => {
                 let mut pairs: Vec<_> = left.collect();

@@ -1,5 +1,6 @@
 //! Checks the rows of a table that gets a unique index, and has the runs of changed indexes built.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_catalog::{Catalog, TableDefinition};
@@ -165,18 +166,36 @@ impl Scripts {
         Ok(())
     }
 
-    /// Builds the runs of new indexes in the background, and deletes those of dropped ones.
+    /// Builds the runs of new indexes in the background, and deletes those that have lost their last user.
     pub(super) fn follow_indexes(&self, before: &Catalog, after: &Catalog) {
+        let (opener, mut changed) = (self.runner.timeline(), BTreeMap::new());
+        let timeline = opener.if_open();
         for (_, name, _) in after.changes_since(before) {
-            let (Some(old), Some(table)) = (before.exact_table(&name), after.exact_table(&name))
-            else {
+            let (Some(old), new) = (before.exact_table(&name), after.exact_table(&name)) else {
                 continue;
             };
-            let has_changed = old.attributes.indexes != table.attributes.indexes;
-            let Some(relation) = table.managed().filter(|_| has_changed) else { continue };
-            let (timeline, indexes) = (Arc::clone(self.runner.timeline()), table.index_columns());
+            let mut tables =
+                Vec::from_iter(new.filter(|new| old.attributes.indexes != new.attributes.indexes));
+            let id =
+                |table: &TableDefinition| table.materialization().map(|record| record.id.clone());
+            let removed = old.materialization().filter(|_| new.and_then(|new| id(new)) != id(old));
+            if let Some((record, timeline)) = removed.zip(timeline.as_ref()) {
+                for (url, _) in self.pipelines.indexes_of(&record, timeline) {
+                    tables.extend(after.tables().find(|table| is_stored_at(table, &url)));
+                }
+            }
+            changed.extend(tables.into_iter().map(|table| (table.name.clone(), table)));
+        }
+        let timeline = timeline.filter(|_| !changed.is_empty());
+        let of_views = timeline.map(|timeline| self.pipelines.users_of_indexes(after, &timeline));
+        for (name, table) in changed {
+            let Some(relation) = table.managed() else { continue };
+            let of_views = of_views.iter().flat_map(BTreeMap::keys);
+            let kept = of_views.filter(|(url, _)| url == relation.url());
+            let kept: Vec<_> = kept.map(|(_, columns)| columns.clone()).collect();
+            let (opener, indexes) = (Arc::clone(opener), table.index_columns());
             self.pipelines.spawn(async move {
-                let built = async { timeline.open().await?.set_indexes(&relation, &indexes).await };
+                let built = async { opener.open().await?.set_indexes(&relation, &indexes, &kept).await };
                 if let Err(error) = Box::pin(built).await {
                     tracing::warn!(name, %error, "the first query that needs an index will build it");
                 }

@@ -149,11 +149,11 @@ impl Scripts {
         {
             tracing::debug!(%error, "the catalog keeps its format for now");
         }
+        if let Some(before) = planned.shared_catalog() {
+            self.follow_indexes(&before.catalog, planned.catalog());
+        }
         // An embedded cluster resumes no jobs by itself, but its sessions need current views.
         planned.shared_catalog().inspect(|_| self.pipelines.reconcile_views());
-        planned
-            .shared_catalog()
-            .inspect(|before| self.follow_indexes(&before.catalog, planned.catalog()));
         if may_remove_privileges(planned) {
             Box::pin(self.pipelines.await_forbidden_sinks()).await;
         }

@@ -10,6 +10,7 @@
 //! padded with NULL in an outer join, or by itself in a semi, anti or mark join.
 
 pub(super) mod changelog_join;
+pub(super) mod delta_join;
 pub(super) mod external_lookup;
 pub(super) mod interval_join;
 pub(super) mod lookup_join;

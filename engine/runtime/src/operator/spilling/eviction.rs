@@ -70,6 +70,9 @@ impl Spilling {
         if self.expectations.deletions {
             self.resident.expect_deletions();
         }
+        if self.expectations.barriers {
+            self.resident.expect_barriers();
+        }
         if self.expectations.unmatched {
             self.resident.expect_unmatched();
         }

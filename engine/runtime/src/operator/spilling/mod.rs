@@ -74,6 +74,7 @@ struct Progress {
 struct Expectations {
     unmatched: bool,
     deletions: bool,
+    barriers: bool,
 }
 
 impl Spilling {
@@ -237,6 +238,11 @@ impl Operator for Spilling {
     fn expect_deletions(&mut self) {
         self.expectations.deletions = true;
         self.resident.expect_deletions();
+    }
+
+    fn expect_barriers(&mut self) {
+        self.expectations.barriers = true;
+        self.resident.expect_barriers();
     }
 
     fn clock_watermark(&self, now: TimestampMs) -> Option<TimestampMs> {

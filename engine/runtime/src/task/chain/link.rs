@@ -18,7 +18,7 @@ impl Link {
     pub(super) fn deliver(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
         let is_due =
             matches!(step, Step::Timers) && self.next_timer().is_some_and(|due| due <= now);
-        let Self { operator, output, meter, watermark, follows_ticks, .. } = self;
+        let Self { operator, output, meter, watermark, follows_ticks, awaits_barriers, .. } = self;
         match step {
             Step::Rows(port, batch) => {
                 meter.input.count(&batch);
@@ -41,6 +41,7 @@ impl Link {
                 meter.time(|| operator.processing_time(now, output)).map(|_| Some(Step::Tick))
             }
             Step::Tick => Ok(Some(Step::Tick)),
+            Step::Flush if *awaits_barriers => Ok(Some(step)),
             Step::Flush | Step::Drain => meter.time(|| operator.flush(output)).map(|()| Some(step)),
             Step::Barrier => {
                 meter.time(|| operator.flush_for_barrier(output)).map(|()| Some(Step::Barrier))

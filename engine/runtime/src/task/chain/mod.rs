@@ -107,6 +107,7 @@ impl Ports {
     }
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 struct Link {
     id: OperatorId,
     name: &'static str,
@@ -117,6 +118,8 @@ struct Link {
     is_expression: bool,
     /// Whether the time of the operator is that of the ticks. It then has no timers.
     follows_ticks: bool,
+    /// Whether the operator keeps its changes when the buffer timeout expires.
+    awaits_barriers: bool,
     output: Output,
     /// For each request without an answer, the watermark that follows its rows.
     requests: VecDeque<Option<Watermark>>,
@@ -133,11 +136,12 @@ impl Chain {
         state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
         memory: &Arc<MemoryBudget>,
     ) -> Result<Self> {
-        Self::build_expecting(nodes, context, state, memory, &BTreeSet::new(), None)
+        Self::build_expecting(nodes, context, state, memory, &BTreeSet::new(), None, None)
     }
 
     /// Like [`build`](Self::build), but the operators in `unmatched`
-    /// [expect unmatched retractions](Operator::expect_unmatched), and `spool` has further state.
+    /// [expect unmatched retractions](Operator::expect_unmatched), `spool` has further state, and `first`
+    /// takes the place of the first operator.
     pub(crate) fn build_expecting(
         nodes: &[OperatorNode],
         context: &OperatorContext,
@@ -145,10 +149,11 @@ impl Chain {
         memory: &Arc<MemoryBudget>,
         unmatched: &BTreeSet<OperatorId>,
         spool: Option<&Arc<StateSpool>>,
+        mut first: Option<Box<dyn Operator>>,
     ) -> Result<Self> {
         let (mut links, mut heirs) = (Vec::with_capacity(nodes.len()), Vec::new());
         for (index, node) in nodes.iter().enumerate() {
-            let mut operator = operator::build(node, context)?;
+            let mut operator = first.take().map_or_else(|| operator::build(node, context), Ok)?;
             let layout = operator.spill_layout().filter(|_| memory.spill_disk().is_some());
             let spills = layout.is_some();
             if let Some(layout) = layout {
@@ -186,6 +191,7 @@ impl Chain {
                     OperatorSpec::Project(_) | OperatorSpec::Filter(_)
                 ),
                 follows_ticks: false,
+                awaits_barriers: false,
                 output,
                 requests: VecDeque::new(),
                 watermark: Watermark::MIN,
@@ -206,6 +212,16 @@ impl Chain {
     pub(crate) fn expect_deletions(&mut self, is_chosen: impl Fn(OperatorId) -> bool) {
         for link in self.links.iter_mut().filter(|link| is_chosen(link.id)) {
             link.operator.expect_deletions();
+        }
+    }
+
+    /// Makes the aggregates and rankings among its `nodes` emit only at barriers, or when they spill.
+    pub(crate) fn expect_barriers(&mut self, nodes: &[OperatorNode]) {
+        for (link, node) in self.links.iter_mut().zip(nodes) {
+            if matches!(node.spec, OperatorSpec::GroupAggregate(_) | OperatorSpec::TopN(_)) {
+                link.operator.expect_barriers();
+                link.awaits_barriers = true;
+            }
         }
     }
 

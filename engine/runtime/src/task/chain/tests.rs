@@ -112,6 +112,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         spills: false,
         is_expression: false,
         follows_ticks: false,
+        awaits_barriers: false,
         requests: [].into(),
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];

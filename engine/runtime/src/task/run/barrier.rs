@@ -38,13 +38,14 @@ impl Running {
         }
     }
 
-    /// Advances the time predicates to the tick of a barrier.
+    /// Advances the delta join and the time predicates to the tick of a barrier.
     async fn reach_tick(&mut self, epoch: Epoch, now: Now) -> Result<()> {
         let Some(ticks) = &mut self.ticks else { return Ok(()) };
         // A barrier from another worker may precede the trigger. The sender outlives the task.
         let triggered = async { _ = ticks.wait_for(|newest| newest.epoch >= epoch).await };
         self.metrics.times.wait(Activity::Idle, triggered).await;
         self.note_tick();
+        Box::pin(self.join_changes(epoch)).await?;
         self.step(Step::Tick, now).await
     }
 

@@ -3,6 +3,7 @@
 mod accounting;
 mod barrier;
 mod deferred;
+mod delta_join;
 mod flush_timer;
 mod patience;
 mod requests;
@@ -35,7 +36,7 @@ use super::source::SourceEvent;
 use super::source::ticks::Triggered;
 use super::wake::release_woken_task;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
-use crate::operator::{AT_ONCE, OperatorContext};
+use crate::operator::{AT_ONCE, DeltaJoin, Operator, OperatorContext};
 use crate::state::StateSpool;
 
 /// Runs a task to completion and reports on `events`. The last event is `Finished` or `Failed`.
@@ -144,6 +145,8 @@ struct Now {
 struct Running {
     input: TaskInput,
     chain: Chain,
+    /// Present if the chain begins with the root of a delta join.
+    delta_join: Option<DeltaJoin>,
     requests: Requests,
     /// Whether the task is a lookup in a changing table, and whether its stream has ended.
     looks_up_changes: bool,
@@ -157,7 +160,7 @@ struct Running {
     /// Whether a barrier waits for the work that operators have deferred.
     finishes_deferred: bool,
     patience: Patience,
-    /// Present if the chain has time predicates that follow the ticks of a view.
+    /// Present if the chain has a delta join, or time predicates that follow the ticks of a view.
     ticks: Option<watch::Receiver<Triggered>>,
     flush_timer: FlushTimer,
     watermark: Watermark,
@@ -187,24 +190,14 @@ impl Running {
             state_ttl: graph.settings.state_ttl,
         };
         let clock = Arc::clone(&task.connectors.clock);
-        let unmatched = receivers_of_unmatched(&graph, stage, sources);
-        let mut chain = Chain::build_expecting(
-            &stage.chain,
-            &context,
-            &mut task.state,
-            &task.memory,
-            &unmatched,
-            spool.as_ref(),
-        )?;
+        let delta_join = delta_join::open(&task, stage, &context)?;
+        let first = delta_join.as_ref().map(DeltaJoin::operator);
+        let mut chain = build_chain(&mut task, &context, sources, spool.as_ref(), first)?;
         drop(spool);
-        let deleting = graph.receivers_of_deletions();
-        chain.expect_deletions(|id| deleting.contains(&id));
         let policies = policy::policies(&graph, stage, sources.is_view());
         chain.set_policies(policies.iter().copied());
-        if graph.has_side_output(stage.id, SideOutput::Late) {
-            chain.keep_late_rows();
-        }
         let follows_ticks = sources.has_ticks() && chain.follow_ticks(&stage.chain);
+        let ticks = (follows_ticks || delta_join.is_some()).then(|| sources.triggers());
         task.metrics.chain.get_or_init(|| chain.meters());
         let input = open_input(&mut task, stage, &context, sources).await?;
         let dead_letters = DeadLetterOutput::open(&mut task, stage);
@@ -212,6 +205,7 @@ impl Running {
         let mut running = Self {
             input,
             chain,
+            delta_join,
             requests: Requests::open(stage, &policies, &task.connectors)?,
             looks_up_changes: stage.looks_up_changes(),
             has_joined_all: false,
@@ -224,7 +218,7 @@ impl Running {
             buffer_timeout: graph.settings.buffer_timeout,
             finishes_deferred: sources.is_view() || policy::defers_retractions(&graph, stage),
             patience: Patience::new(&graph, sources.is_view()),
-            ticks: follows_ticks.then(|| sources.triggers()),
+            ticks,
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
             announced: Epoch::default(),
@@ -454,6 +448,30 @@ impl Running {
         let unwritable = self.output.take_dead_letters(self.clock.now_ms());
         self.dead_letters.send(SideOutput::Unwritable, unwritable).await
     }
+}
+
+/// Builds the operators of a task, and tells them what to expect of their input.
+fn build_chain(
+    task: &mut Task,
+    context: &OperatorContext,
+    sources: &LocalSources,
+    spool: Option<&Arc<StateSpool>>,
+    first: Option<Box<dyn Operator>>,
+) -> Result<Chain> {
+    let Task { graph, id, state, memory, .. } = task;
+    let stage = graph.stage(id.stage);
+    let unmatched = receivers_of_unmatched(graph, stage, sources);
+    let mut chain =
+        Chain::build_expecting(&stage.chain, context, state, memory, &unmatched, spool, first)?;
+    let deleting = graph.receivers_of_deletions();
+    chain.expect_deletions(|id| deleting.contains(&id));
+    if sources.is_view() {
+        chain.expect_barriers(&stage.chain);
+    }
+    if graph.has_side_output(stage.id, SideOutput::Late) {
+        chain.keep_late_rows();
+    }
+    Ok(chain)
 }
 
 /// Returns the operators that may get the retraction of a row that they have not seen. A ticked source

@@ -39,7 +39,13 @@ impl Running {
         Ok(())
     }
 
-    async fn inject(&mut self, index: usize, port: usize, batches: Vec<Batch>) -> Result<()> {
+    /// Passes rows to a port of the operator with this index.
+    pub(super) async fn inject(
+        &mut self,
+        index: usize,
+        port: usize,
+        batches: Vec<Batch>,
+    ) -> Result<()> {
         for batch in batches {
             let now = self.now();
             self.unaccounted_bytes += batch.memory_bytes();

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use datafusion::physical_expr::{PhysicalExprRef, conjunction_opt, split_conjunction};
 use rainstorm_core::connector::{SplitState, WatermarkOptions};
-use rainstorm_core::graph::{SideOutput, SourceSpec};
+use rainstorm_core::graph::{OperatorSpec, SideOutput, SourceSpec, Stage};
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Error, Result};
 
@@ -13,10 +14,20 @@ use super::prepare::Preparer;
 use super::{SourceDriver, SourceEvent};
 use crate::batch_query::counting_source_of;
 use crate::operator::OperatorContext;
+use crate::operator::failures::can_fail;
 use crate::reject::DeadLetter;
 use crate::task::chain::Chain;
 use crate::task::chain::policy::policy_of_insertions;
 use crate::task::{Task, TaskSplits};
+
+/// Returns the conditions that cannot fail in a filter directly behind a source. The rows that a filter drops
+/// still advance a watermark, so such a source gets none.
+fn first_conditions(stage: &Stage, source: &SourceSpec) -> Option<PhysicalExprRef> {
+    let OperatorSpec::Filter(filter) = &stage.chain.first()?.spec else { return None };
+    let conditions = split_conjunction(filter).into_iter().take_while(|part| !can_fail(part));
+    conjunction_opt(conditions.cloned())
+        .filter(|_| source.watermark.is_none() && source.prepare.is_empty())
+}
 
 /// The driver of a task's source.
 pub(crate) enum TaskSource {
@@ -63,7 +74,10 @@ impl TaskSource {
         let (id, parallelism) = (task.id, context.parallelism);
         let subtask =
             Subtask { id, parallelism, spec, idle_timeout, stays_open, sources, clock, metrics };
-        let driver = EnumeratedDriver::open(enumerator, splits, preparer, subtask).await?;
+        let mut driver = EnumeratedDriver::open(enumerator, splits, preparer, subtask).await?;
+        if let Some(filter) = first_conditions(task.graph.stage(id.stage), spec) {
+            driver.expect_filter(filter);
+        }
         Ok(Self::Enumerated(Box::new(driver)))
     }
 

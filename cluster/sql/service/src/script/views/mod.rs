@@ -7,6 +7,7 @@
 //! - `steps`: the statements, which wait for the reconcilers
 //! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
 //! - `warnings`: what other statements are told about views that are out of date
+//! - `indexes`: the indexes that delta joins read
 //! - `status`: the rows of `rainstorm.materialized_views`
 //! - `reconciler`, `facts`, `wait`: the task that drives the state machine of one build
 //! - `messages`: collects the errors and warnings that are stored
@@ -23,6 +24,7 @@ mod builds;
 mod diff;
 mod drafts;
 mod facts;
+pub(crate) mod indexes;
 mod inputs;
 mod messages;
 mod moving;

@@ -12,12 +12,12 @@ use object_store::{ObjectStoreExt as _, PutPayload};
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::ManagedScan;
-use rainstorm_core::graph::{JobGraph, SourceSpec};
+use rainstorm_core::graph::{JobGraph, OperatorSpec, SourceSpec};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::inheritance::{DerivedRows, Inheritance, Predecessor, Seed};
 use rainstorm_jobs::{Manifest, PlanChoices, StatePlace, restore};
-use rainstorm_planner::infer::FILTERS_ABOVE_STATE;
+use rainstorm_planner::infer::{DELTA_JOINS, FILTERS_ABOVE_STATE};
 use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use rainstorm_relation::{PartWriter, Snapshot};
@@ -93,7 +93,7 @@ impl Pipelines {
         let stored = StoredBuild { pipelines: self, build: &build, timeline };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
         let mut best: Option<Candidate> = None;
-        for choices in choices_for(original.checkpoint.as_ref(), keeps_state) {
+        for choices in choices_for(&original, keeps_state) {
             let planned =
                 Box::pin(self.planner.plan_with(&definitions, &request, Some(&choices))).await;
             let next = match (planned, &best) {
@@ -319,9 +319,16 @@ pub(super) fn seed_directory(build: &str) -> Path {
 
 /// Returns the choices with which a draft is planned: those of its original, and then the same with
 /// filters at other places.
-fn choices_for(checkpoint: Option<&Manifest>, keeps_state: bool) -> Vec<PlanChoices> {
-    let [subject, values @ ..] = FILTERS_ABOVE_STATE;
+fn choices_for(original: &Original, keeps_state: bool) -> Vec<PlanChoices> {
+    let checkpoint = original.checkpoint.as_ref();
     let mut own = checkpoint.map(|manifest| manifest.choices.clone()).unwrap_or_default();
+    let mut operators = original.graph.stages.iter().flat_map(|stage| &stage.chain);
+    if !operators.any(|node| matches!(node.spec, OperatorSpec::ChangelogJoin(_))) {
+        // There is no state of a join to inherit.
+        let [subject, value] = DELTA_JOINS.map(str::to_owned);
+        own.insert(subject, value);
+    }
+    let [subject, values @ ..] = FILTERS_ABOVE_STATE;
     if keeps_state && checkpoint.is_some() {
         // Below its aggregation, a HAVING condition would not apply to the stored groups.
         own.entry(subject.to_owned()).or_insert_with(|| values[0].to_owned());

@@ -8,31 +8,59 @@ use std::ops::Range;
 use arrow::array::ArrayRef;
 use rainstorm_core::Result;
 
-use super::GroupAggregate;
 use super::changes::{Changes, EmittedResults};
+use super::{DIRTY_MAX, GroupAggregate};
 use crate::operator::Output;
 use crate::operator::failures::naming;
+
+/// A flush of very many groups pauses at most this often.
+const PAUSES_MAX: usize = 16;
+
+/// Whether a flush may hold its results back if one of them cannot be computed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flush {
+    Optional,
+    Required,
+}
 
 impl GroupAggregate {
     /// Emits the changes of all dirty groups, or fails the task.
     pub(super) fn emit_all(&mut self, out: &mut Output) -> Result<()> {
-        self.emit_dirty(out)?;
+        self.emit_dirty(usize::MAX, out)?;
         out.failures.note_flush(Ok(()))
     }
 
-    /// Emits the changes of the dirty groups. After a `Compute` error, the rest are still dirty.
-    pub(super) fn emit_dirty(&mut self, out: &mut Output) -> Result<()> {
+    /// Emits the changes of some dirty groups, and pauses if there are more.
+    pub(super) fn continue_flush(&mut self, out: &mut Output) -> Result<()> {
+        let groups = (2 * DIRTY_MAX).max(self.table.id_bound() / PAUSES_MAX);
+        match self.emit_dirty(groups, out) {
+            Err(error) if self.flush == Flush::Required => Err(error),
+            Ok(()) if self.emits && !self.groups.dirty.is_empty() => {
+                out.pause();
+                Ok(())
+            }
+            outcome => out.failures.note_flush(outcome),
+        }
+    }
+
+    /// Emits the changes of up to `limit` groups that have had a result, and then of as many others. The rest
+    /// are still dirty, also after a `Compute` error.
+    fn emit_dirty(&mut self, limit: usize, out: &mut Output) -> Result<()> {
         if self.groups.dirty.is_empty() || !self.emits {
             return Ok(());
         }
         let mut dirty = std::mem::take(&mut self.groups.dirty);
         let at_once = self.groups_at_once();
-        let outcome = self.emit_updates(at_once, out).and_then(|()| {
+        let outcome = self.emit_updates(at_once, limit, out).and_then(|()| {
+            if !self.before.ids().is_empty() {
+                return Ok(());
+            }
             dirty.retain(|id| self.groups.is_dirty(*id));
-            dirty.chunks(at_once).try_for_each(|ids| self.emit_insertions(ids, out))
+            let first = &dirty[..dirty.len().min(limit)];
+            first.chunks(at_once).try_for_each(|ids| self.emit_insertions(ids, out))
         });
-        if outcome.is_err() {
-            dirty.retain(|id| self.groups.is_dirty(*id));
+        dirty.retain(|id| self.groups.is_dirty(*id));
+        if !dirty.is_empty() {
             self.groups.dirty = dirty;
         }
         outcome
@@ -49,15 +77,19 @@ impl GroupAggregate {
     }
 
     /// Emits the changes of the groups that have had a result.
-    fn emit_updates(&mut self, at_once: usize, out: &mut Output) -> Result<()> {
+    fn emit_updates(&mut self, at_once: usize, limit: usize, out: &mut Output) -> Result<()> {
         let mut before = self.before.take();
-        let count = before.ids().len();
+        let count = before.ids().len().min(limit);
         for first in (0..count).step_by(at_once) {
             if let Err(error) = self.emit_range(&before, first..count.min(first + at_once), out) {
                 before.forget_first(first);
                 self.before = before;
                 return Err(error);
             }
+        }
+        if count < before.ids().len() {
+            before.forget_first(count);
+            self.before = before;
         }
         Ok(())
     }

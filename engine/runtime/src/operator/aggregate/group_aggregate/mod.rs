@@ -13,6 +13,7 @@ use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
 use self::changes::{Changes, EmittedResults};
+use self::flush::Flush;
 use self::status::GroupStatus;
 use super::accumulators::{GroupAccumulator, Membership, column, integers, update_filtered};
 use super::call::{Aggregate, Arguments};
@@ -22,7 +23,7 @@ use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, PIECE_BYTES, SpillLayout, StateReader, StateWriter};
 
 const VERSION: u16 = 2;
-/// The operator flushes by itself when more groups than this have changed.
+/// Outside a view, the operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;
 /// The state size of the groups whose results are read together. Results are copied several times.
 const READ_BYTES: usize = 4 << 20;
@@ -62,6 +63,10 @@ pub(crate) struct GroupAggregate {
     members: Option<Membership>,
     before: EmittedResults,
     emit: Emit,
+    /// See [`DIRTY_MAX`].
+    dirty_max: usize,
+    /// The kind of the last flush, which [`resume`](Operator::resume) continues.
+    flush: Flush,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
     /// Whether the input has ended.
@@ -120,6 +125,8 @@ impl GroupAggregate {
             groups: GroupStatus::default(),
             members: (ttl.is_some() && is_retracted).then(Membership::default),
             emit: spec.emit,
+            dirty_max: DIRTY_MAX,
+            flush: Flush::Optional,
             emits,
             is_over: false,
             owns_keyless: keys.is_empty() && context.key_groups.contains(&0),
@@ -322,7 +329,7 @@ impl Operator for GroupAggregate {
         for (column, arguments) in self.columns.iter_mut().zip(arguments) {
             update_filtered(column.as_mut(), &self.ids, arguments, weights.as_deref())?;
         }
-        if self.groups.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
+        if self.groups.dirty.len() > self.dirty_max { self.flush(out) } else { Ok(()) }
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
@@ -366,8 +373,12 @@ impl Operator for GroupAggregate {
         if out.failures.holds_results() {
             return Ok(());
         }
-        let outcome = self.emit_dirty(out);
-        out.failures.note_flush(outcome)
+        self.flush = Flush::Optional;
+        self.resume(out)
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        self.continue_flush(out)
     }
 
     fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
@@ -375,7 +386,8 @@ impl Operator for GroupAggregate {
             self.table.mark(&[0]);
             self.groups.touch(&[0]);
         }
-        self.emit_all(out)
+        self.flush = Flush::Required;
+        self.resume(out)
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -422,6 +434,10 @@ impl Operator for GroupAggregate {
             self.members.get_or_insert_default();
             self.grow();
         }
+    }
+
+    fn expect_barriers(&mut self) {
+        self.dirty_max = usize::MAX;
     }
 
     fn counts(&self) -> Counts {

@@ -42,6 +42,8 @@ pub(crate) struct TopN {
     before: Vec<Ranked>,
     /// The number of dirty groups that the current flush has processed.
     flushed: usize,
+    /// See [`DIRTY_MAX`], which does not apply in a view.
+    dirty_max: usize,
     /// Whether rows beyond the rank range are dropped.
     drops_rest: bool,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
@@ -80,6 +82,7 @@ impl TopN {
             is_dirty: Pages::default(),
             before: Vec::new(),
             flushed: 0,
+            dirty_max: DIRTY_MAX,
             crowded: 0,
             emits,
             is_over: false,
@@ -180,7 +183,7 @@ impl Operator for TopN {
                 self.crowded += i64::from(self.groups.group(id).len() > 1) - i64::from(was_crowded);
             }
         }
-        if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
+        if self.emits && self.dirty.len() > self.dirty_max { self.flush(out) } else { Ok(()) }
     }
 
     /// Without windows, an emitted row can have any age, so only the final watermark is forwarded.
@@ -276,6 +279,10 @@ impl Operator for TopN {
 
     fn expect_unmatched(&mut self) {
         self.groups.expect_unmatched();
+    }
+
+    fn expect_barriers(&mut self) {
+        self.dirty_max = usize::MAX;
     }
 
     fn counts(&self) -> Counts {

@@ -6,6 +6,7 @@ mod schedule;
 use std::sync::Arc;
 use std::time::Duration;
 
+use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::connector::{Fetch, Split, SplitEnumerator, SplitState};
 use rainstorm_core::graph::{SourceSpec, WatermarkSpec};
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
@@ -120,6 +121,11 @@ impl EnumeratedDriver {
         };
         open.into_iter().try_for_each(|state| driver.add(state))?;
         Ok(driver)
+    }
+
+    /// See [`SourceReader::expect_filter`](rainstorm_core::connector::SourceReader::expect_filter).
+    pub(crate) fn expect_filter(&mut self, filter: PhysicalExprRef) {
+        self.reader.reader.expect_filter(filter);
     }
 
     fn add(&mut self, state: SplitState) -> Result<()> {

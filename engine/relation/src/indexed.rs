@@ -1,0 +1,258 @@
+//! The input of a delta join: a relation's changes at each tick, and its rows through the node's indexes.
+
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::compute::cast;
+use async_trait::async_trait;
+use datafusion::physical_expr::PhysicalExprRef;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::indexed::{IndexedInput, InputAtTick};
+use rainstorm_core::connector::timeline::Timestamp;
+use rainstorm_core::sync::lock;
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
+use tokio::runtime::Handle;
+use tokio::sync::OnceCell;
+
+use super::change::Change;
+use super::client::{Reply, Request, TimelineLink, unexpected_reply};
+use super::following::Scan;
+use super::index::{Indexes, KeyRange};
+use super::part::Part;
+use super::rows::columns::{conform, failed, has_column};
+use super::scan::pieces::side_by_side;
+use super::snapshot::Snapshot;
+
+/// How long the changes of ticks are added to a snapshot. The leader may have newer files by then.
+const KEPT: Duration = Duration::from_secs(10);
+/// More changes of ticks are joined, so that a lookup searches few runs.
+const CHANGES_MAX: usize = 16;
+/// A scan is cheaper than a lookup of more than this share of the rows, unless they are few.
+const SCAN_DIVISOR: u64 = 32;
+const FEW_ROWS: u64 = 16 << 10;
+/// The most bytes that a lookup returns.
+const FOUND_BYTES_MAX: usize = 32 << 20;
+/// The most pieces that a scan reads at once.
+const READERS_MAX: usize = 8;
+
+/// The extension of a node's storage through which its views share one cache of indexes. The cache lasts as
+/// long as any of them.
+#[derive(Debug, Default)]
+pub struct SharedIndexes(Mutex<Weak<Indexes>>);
+
+fn indexes_of(context: &ConnectorContext) -> Arc<Indexes> {
+    let Some(shared) = context.storage.extension::<SharedIndexes>() else {
+        return Indexes::new(context);
+    };
+    let mut shared = lock(&shared.0);
+    let indexes = shared.upgrade().unwrap_or_else(|| Indexes::new(context));
+    *shared = Arc::downgrade(&indexes);
+    indexes
+}
+
+/// A relation that a delta join reads.
+#[derive(Clone)]
+pub(super) struct IndexedRelation {
+    scan: Arc<Scan>,
+    link: TimelineLink,
+    indexes: Arc<Indexes>,
+    kept: Arc<Mutex<Option<Kept>>>,
+}
+
+/// The rows at the last tick. With them, a lookup needs no request to the leader.
+struct Kept {
+    snapshot: Snapshot,
+    expires: Instant,
+}
+
+impl IndexedRelation {
+    pub(super) fn new(scan: &Arc<Scan>) -> Result<Self> {
+        let (link, indexes) = (scan.link()?, indexes_of(&scan.context));
+        Ok(Self { scan: Arc::clone(scan), link, indexes, kept: Arc::default() })
+    }
+
+    /// Brings the kept snapshot to the next tick, or drops it.
+    fn follow(&self, reply: &Reply) {
+        let (mut kept, now) = (lock(&self.kept), self.scan.context.clock.instant());
+        kept.take_if(|kept| kept.expires <= now);
+        match (reply, kept.as_mut()) {
+            (Reply::Changes { parts, .. }, _) if parts.is_empty() => {}
+            (Reply::Changes { parts, changed }, Some(Kept { snapshot, .. }))
+                if parts.iter().all(is_inline) =>
+            {
+                let change = Change { at: *changed, parts: parts.clone(), ..Change::default() };
+                snapshot.changes.push(Arc::new(change));
+                if snapshot.changes.len() > CHANGES_MAX {
+                    join_changes(&mut snapshot.changes, 1);
+                }
+            }
+            _ => *kept = None,
+        }
+    }
+}
+
+fn is_inline(part: &Part) -> bool {
+    matches!(part, Part::Rows(_))
+}
+
+/// Replaces the changes from `first` on by one. Only their sum counts.
+fn join_changes(changes: &mut Vec<Arc<Change>>, first: usize) {
+    let joined = changes.split_off(first);
+    let parts = Part::coalesce(joined.iter().flat_map(|change| change.parts.clone()).collect());
+    let last = joined.last().map(|last| Change { at: last.at, parts, ..Change::default() });
+    changes.extend(last.map(Arc::new));
+}
+
+#[async_trait]
+impl IndexedInput for IndexedRelation {
+    async fn advance(
+        &self,
+        after: Option<Timestamp>,
+        tick: Timestamp,
+    ) -> Result<Arc<dyn InputAtTick>> {
+        let reply = self.link.0.call(self.scan.request(after, tick)).await?;
+        self.follow(&reply);
+        let (changed, stored, changes) = match reply {
+            Reply::Snapshot(rows) => (rows.changed, Some(rows), None),
+            Reply::Changes { ref parts, changed } => {
+                (changed, None, (!parts.is_empty()).then_some(reply))
+            }
+            Reply::Replaced { ref after, .. } => (after.changed, Some(after.clone()), Some(reply)),
+            Reply::Tail { .. } => return Err(unexpected_reply()),
+        };
+        let stored = OnceCell::new_with(stored);
+        Ok(Arc::new(RelationAtTick { relation: self.clone(), tick, changed, changes, stored }))
+    }
+}
+
+struct RelationAtTick {
+    relation: IndexedRelation,
+    tick: Timestamp,
+    changed: Timestamp,
+    /// The leader's reply, if it has changes.
+    changes: Option<Reply>,
+    /// The rows as the leader holds them for this tick.
+    stored: OnceCell<Snapshot>,
+}
+
+impl RelationAtTick {
+    async fn stored(&self) -> Result<&Snapshot> {
+        let IndexedRelation { scan, link, .. } = &self.relation;
+        let fetch = || async {
+            match link.0.call(scan.request(None, self.tick)).await? {
+                Reply::Snapshot(snapshot) => Ok(snapshot),
+                _ => Err(unexpected_reply()),
+            }
+        };
+        self.stored.get_or_try_init(fetch).await
+    }
+
+    /// Returns the snapshot for lookups, and keeps it for the next ticks.
+    async fn kept(&self) -> Result<Snapshot> {
+        let IndexedRelation { scan, link, kept, .. } = &self.relation;
+        if let Some(kept) = &*lock(kept) {
+            return Ok(kept.snapshot.clone());
+        }
+        let mut snapshot = self.stored().await?.clone();
+        if !snapshot.parts().all(is_inline) {
+            // Only the runs of files are stored and shared, and a large change gets no run at all.
+            let (link, url) = (link.clone(), snapshot.relation.url().to_owned());
+            tokio::spawn(async move { link.0.call(Request::Flush { url }).await });
+        }
+        join_changes(&mut snapshot.changes, 0);
+        let expires = scan.context.clock.instant() + KEPT;
+        *lock(kept) = Some(Kept { snapshot: snapshot.clone(), expires });
+        Ok(snapshot)
+    }
+
+    async fn search(
+        &self,
+        columns: &[usize],
+        keys: &[ArrayRef],
+    ) -> Result<Option<Vec<RecordBatch>>> {
+        let (snapshot, wanted) = (self.kept().await?, &self.relation.scan.columns);
+        let stored = &snapshot.relation.schema;
+        let is_complete = wanted.fields().iter().all(|field| has_column(stored, field.name()));
+        let index = snapshot.relation.index_on(wanted, columns).filter(|_| is_complete);
+        let Some(index) = index else { return Ok(None) };
+        let mut values = Vec::with_capacity(index.len());
+        for field in index.iter().map(|column| stored.field(*column)) {
+            let is_indexed = |column: &usize| wanted.field(*column).name() == field.name();
+            let Some(keys) = columns.iter().position(is_indexed).map(|position| &keys[position])
+            else {
+                return Ok(None);
+            };
+            let (from, to) = (keys.data_type(), field.data_type());
+            if from != to && !(from.is_string() && to.is_string()) {
+                return Ok(None);
+            }
+            values.push(cast(keys, to).map_err(failed)?);
+        }
+        let ranges = KeyRange::of_values(&values)?;
+        let rows_max = (snapshot.estimated_rows() / SCAN_DIVISOR).max(FEW_ROWS) as usize;
+        if ranges.len() > rows_max {
+            return Ok(None);
+        }
+        let mut reader = self.relation.indexes.read(&snapshot, &index, ranges, false).await?;
+        let (mut found, mut rows, mut bytes) = (Vec::new(), 0, 0);
+        while let Some(batch) = reader.next(usize::MAX).await? {
+            let batch = conform(&batch, wanted)?;
+            (rows, bytes) = (rows + batch.num_rows(), bytes + row_bytes(&batch));
+            if rows > rows_max || bytes > FOUND_BYTES_MAX {
+                return Ok(None);
+            }
+            found.push(batch);
+        }
+        Ok(Some(found))
+    }
+}
+
+#[async_trait]
+impl InputAtTick for RelationAtTick {
+    fn changed(&self) -> Timestamp {
+        self.changed
+    }
+
+    fn has_changes(&self) -> bool {
+        self.changes.is_some()
+    }
+
+    fn changes(&self) -> BoxStream<'_, Result<Batch>> {
+        match self.changes.clone().map(|reply| self.relation.scan.begin(reply)) {
+            None => stream::empty().boxed(),
+            Some(Ok(reading)) => reading.into_batches(),
+            Some(Err(error)) => stream::iter([Err(error)]).boxed(),
+        }
+    }
+
+    fn estimated_rows(&self) -> u64 {
+        self.stored.get().map_or(0, Snapshot::estimated_rows)
+    }
+
+    fn scan(&self, filter: Option<&PhysicalExprRef>) -> BoxStream<'_, Result<Batch>> {
+        let filter = filter.cloned();
+        let rows = async move {
+            let readers = Handle::current().metrics().num_workers().min(READERS_MAX);
+            let (scan, snapshot) = (&self.relation.scan, self.stored().await?);
+            let pieces = scan.pieces(snapshot, filter.as_ref(), readers).await?;
+            Ok::<_, Error>(side_by_side(pieces, readers))
+        };
+        stream::once(rows).try_flatten().boxed()
+    }
+
+    async fn look_up(&self, columns: &[usize], keys: &[ArrayRef]) -> Option<Vec<RecordBatch>> {
+        let found = self.search(columns, keys).await;
+        found.unwrap_or_else(|error| {
+            // An index is being built, or its files have been replaced.
+            tracing::debug!(table = self.relation.scan.relation.name, %error, "a join scans");
+            *lock(&self.relation.kept) = None;
+            None
+        })
+    }
+}
