@@ -14,11 +14,45 @@ use super::row_codec::RowCodec;
 
 /// Freed keys are compacted away only once they take this many bytes.
 const GAPS_BYTES_MIN: usize = 1 << 20;
+/// A key of up to this many bytes, such as one `BIGINT` or two `INT`s, is kept in its slot.
+const SHORT_KEY_BYTES: usize = 11;
+/// The keys that are prefetched together. Their buckets and slots fit in the CPU's cache.
+const PREFETCHED_KEYS: usize = 256;
+
+/// The hash and the key of an id. That of a freed id has an empty key.
+#[derive(Clone, Copy, Default)]
+#[repr(C, packed(4))]
+struct Slot {
+    hash: u64,
+    /// A short key, or else the place of the key in the arena.
+    bytes: [u8; SHORT_KEY_BYTES],
+    /// The length of a short key, or else `u8::MAX`.
+    length: u8,
+}
+
+impl Slot {
+    fn new(hash: u64, key: &[u8], arena: &mut ByteArena) -> Self {
+        let mut bytes = [0; SHORT_KEY_BYTES];
+        if let Some(short) = bytes.get_mut(..key.len()) {
+            short.copy_from_slice(key);
+            return Self { hash, bytes, length: key.len() as u8 };
+        }
+        bytes[..8].copy_from_slice(&arena.push(key).to_bytes());
+        Self { hash, bytes, length: u8::MAX }
+    }
+
+    #[inline]
+    fn key<'a>(&'a self, arena: &'a ByteArena) -> &'a [u8] {
+        let [place @ .., _, _, _] = self.bytes;
+        let short = self.bytes.get(..usize::from(self.length));
+        short.unwrap_or_else(|| arena.get(ArenaRef::from_bytes(place)))
+    }
+}
 
 /// Assigns dense ids to keys. Unlike DataFusion's group table, it can be read without being
 /// consumed, and freed ids are reused.
 ///
-/// Keys are stored contiguously, in the encoding of a [`RowCodec`]. The caller supplies their
+/// Keys are stored in the encoding of a [`RowCodec`]. The caller supplies their
 /// [hashes](rainstorm_core::hash::hash_columns), so that they are computed only once. Without key columns
 /// there is a single group, 0.
 pub(crate) struct GroupTable {
@@ -26,9 +60,7 @@ pub(crate) struct GroupTable {
     /// Whether equal floats are the same key even if their bits differ.
     joins_floats: bool,
     ids: PartitionedTable<u32>,
-    hashes: Pages<u64>,
-    /// The location of each id's key.
-    places: Pages<ArenaRef>,
+    slots: Pages<Slot>,
     arena: ByteArena,
     gaps_bytes: usize,
     free: Vec<u32>,
@@ -49,8 +81,7 @@ impl GroupTable {
             codec,
             joins_floats: true,
             ids: PartitionedTable::default(),
-            hashes: Pages::default(),
-            places: Pages::default(),
+            slots: Pages::default(),
             arena: ByteArena::default(),
             gaps_bytes: 0,
             free: Vec::new(),
@@ -71,7 +102,7 @@ impl GroupTable {
 
     /// Returns an exclusive upper bound on the ids.
     pub(crate) fn id_bound(&self) -> usize {
-        if self.codec.is_some() { self.hashes.len() } else { 1 }
+        if self.codec.is_some() { self.slots.len() } else { 1 }
     }
 
     /// Looks up the id of each row's key into `found`, assigning ids to new keys.
@@ -127,16 +158,16 @@ impl GroupTable {
     pub(crate) fn rehash(&mut self) {
         let old = std::mem::take(&mut self.ids);
         for id in old.iter() {
-            let hash = hash_bytes(self.arena.get(self.places[*id as usize]));
-            self.hashes[*id as usize] = hash;
-            self.ids.entry(hash, |_| false, |id| self.hashes[*id as usize]).insert(*id);
+            let hash = hash_bytes(self.slots[*id as usize].key(&self.arena));
+            self.slots[*id as usize].hash = hash;
+            self.ids.entry(hash, |_| false, |id| self.slots[*id as usize].hash).insert(*id);
         }
     }
 
     /// Returns the ids of the keys with a hash.
     #[inline]
     pub(crate) fn ids_with_hash(&self, hash: u64) -> impl Iterator<Item = u32> {
-        self.ids.iter_hash(hash).copied().filter(move |id| self.hashes[*id as usize] == hash)
+        self.ids.iter_hash(hash).copied().filter(move |id| self.hash(*id) == hash)
     }
 
     /// Encodes a batch of keys. Returns false if there are no key columns.
@@ -158,28 +189,29 @@ impl GroupTable {
     fn intern_encoded(&mut self, others_max: usize, hashes: &[u64], found: &mut Vec<u32>) -> bool {
         let Some(codec) = &self.codec else { return true };
         found.reserve(hashes.len());
-        self.ids.warm(hashes);
         for (row, hash) in hashes.iter().enumerate() {
+            if row % PREFETCHED_KEYS == 0 && self.ids.is_large() {
+                self.prefetch(&hashes[row..hashes.len().min(row + PREFETCHED_KEYS)]);
+            }
             let (key, mut others) = (codec.row(row), 0);
-            let (places, arena, known) = (&self.places, &self.arena, &self.hashes);
+            let (slots, arena) = (&self.slots, &self.arena);
             let same = |id: &u32| {
-                let id = *id as usize;
-                others += usize::from(known[id] == *hash);
-                known[id] == *hash && arena.get(places[id]) == key
+                let slot = &slots[*id as usize];
+                let has_hash = { slot.hash } == *hash;
+                others += usize::from(has_hash);
+                has_hash && slot.key(arena) == key
             };
-            let id = match self.ids.entry(*hash, same, |id| known[*id as usize]) {
+            let id = match self.ids.entry(*hash, same, |id| slots[*id as usize].hash) {
                 Entry::Occupied(entry) => *entry.get(),
                 Entry::Vacant(_) if others > others_max => return false,
                 Entry::Vacant(entry) => {
-                    let id = self.free.pop().unwrap_or(known.len() as u32);
+                    let id = self.free.pop().unwrap_or(slots.len() as u32);
                     entry.insert(id);
-                    let place = self.arena.push(key);
-                    if id as usize == self.hashes.len() {
-                        self.hashes.push(*hash);
-                        self.places.push(place);
+                    let slot = Slot::new(*hash, key, &mut self.arena);
+                    if id as usize == self.slots.len() {
+                        self.slots.push(slot);
                     } else {
-                        self.hashes[id as usize] = *hash;
-                        self.places[id as usize] = place;
+                        self.slots[id as usize] = slot;
                     }
                     id
                 }
@@ -189,6 +221,19 @@ impl GroupTable {
         true
     }
 
+    /// Loads the buckets of some hashes into the CPU's cache, and then their likely slots. Loops that do
+    /// nothing else let it overlap the cache misses.
+    fn prefetch(&self, hashes: &[u64]) {
+        let mut ids = [0; PREFETCHED_KEYS];
+        for (id, hash) in ids.iter_mut().zip(hashes) {
+            *id = self.ids.find(*hash, |_| true).copied().unwrap_or_default();
+        }
+        // A slot may span two cache lines.
+        let ends = |slot: &Slot| slot.hash ^ u64::from(slot.length);
+        let slots = ids[..hashes.len()].iter().map(|id| &self.slots[*id as usize]);
+        std::hint::black_box(slots.fold(0, |all, slot| all ^ ends(slot)));
+    }
+
     /// Returns the keys of ids.
     ///
     /// # Errors
@@ -196,15 +241,15 @@ impl GroupTable {
     pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let Some(codec) = &self.codec else { return Ok(Vec::new()) };
         // A separate loop lets the CPU overlap the cache misses.
-        let places: Vec<ArenaRef> = ids.iter().map(|id| self.places[*id as usize]).collect();
+        let slots: Vec<Slot> = ids.iter().map(|id| self.slots[*id as usize]).collect();
         codec
-            .decode(places.into_iter().map(|place| self.arena.get(place)))
+            .decode(slots.iter().map(|slot| slot.key(&self.arena)))
             .map_err(|error| Error::compute("decode the keys of groups", error))
     }
 
     /// Returns the hash of an id's key; 0 if there are no keys.
     pub(crate) fn hash(&self, id: u32) -> u64 {
-        if self.codec.is_some() { self.hashes[id as usize] } else { 0 }
+        if self.codec.is_some() { self.slots[id as usize].hash } else { 0 }
     }
 
     /// Returns whether there are key columns.
@@ -217,7 +262,7 @@ impl GroupTable {
     pub(crate) fn is_live(&self, id: u32) -> bool {
         // A freed id has an empty key, which is rare for a live one.
         self.free.is_empty()
-            || !self.places[id as usize].is_empty()
+            || self.slots[id as usize].length > 0
             || self.ids.find(self.hash(id), |other| *other == id).is_some()
     }
 
@@ -227,7 +272,10 @@ impl GroupTable {
         if let Ok(entry) = self.ids.find_entry(hash, |other| *other == id) {
             entry.remove();
             self.free.push(id);
-            self.gaps_bytes += self.arena.get(std::mem::take(&mut self.places[id as usize])).len();
+            let freed = Slot { hash, ..Slot::default() };
+            let bytes =
+                std::mem::replace(&mut self.slots[id as usize], freed).key(&self.arena).len();
+            self.gaps_bytes += if bytes > SHORT_KEY_BYTES { bytes } else { 0 };
             if self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.arena.len_bytes() / 2 {
                 self.compact();
             }
@@ -236,8 +284,8 @@ impl GroupTable {
 
     fn compact(&mut self) {
         let mut arena = ByteArena::default();
-        for id in 0..self.places.len() {
-            self.places[id] = arena.push(self.arena.get(self.places[id]));
+        for slot in self.slots.iter_mut() {
+            *slot = Slot::new(slot.hash, slot.key(&self.arena), &mut arena);
         }
         self.arena = arena;
         self.gaps_bytes = 0;
@@ -246,8 +294,7 @@ impl GroupTable {
     /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.arena.memory_bytes()
-            + self.hashes.memory_bytes()
-            + self.places.memory_bytes()
+            + self.slots.memory_bytes()
             + self.free.capacity() * size_of::<u32>()
             + self.ids.memory_bytes()
     }
@@ -257,7 +304,7 @@ impl GroupTable {
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{Float64Array, Int64Array, StringViewArray};
+    use arrow::array::{Float64Array, StringViewArray};
     use arrow::datatypes::{DataType, Field};
     use rainstorm_core::hash::hash_columns;
 
@@ -303,8 +350,10 @@ mod tests {
 
     #[test]
     fn gaps_of_freed_keys_are_closed() {
-        let mut table = table(DataType::Int64);
-        let keys: [ArrayRef; 1] = [Arc::new(Int64Array::from_iter_values(0..300_000))];
+        let mut table = table(DataType::Utf8View);
+        // Most of them are too long for their slots.
+        let keys = (0..300_000).map(|key| format!("{key:0length$}", length = key % 40));
+        let keys: [ArrayRef; 1] = [Arc::new(StringViewArray::from_iter_values(keys))];
         let ids = intern(&mut table, &keys);
         let before = table.memory_bytes();
         ids[..290_000].iter().for_each(|id| table.free(*id));

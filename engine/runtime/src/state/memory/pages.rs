@@ -103,9 +103,12 @@ impl ArenaRef {
         Self(start << OFFSET_BITS | length.min(PAGE_BYTES) as u64)
     }
 
-    /// Returns whether the string has no bytes.
-    pub(crate) fn is_empty(self) -> bool {
-        self.0 as usize & PAGE_BYTES == 0
+    pub(crate) fn to_bytes(self) -> [u8; 8] {
+        self.0.to_ne_bytes()
+    }
+
+    pub(crate) fn from_bytes(bytes: [u8; 8]) -> Self {
+        Self(u64::from_ne_bytes(bytes))
     }
 }
 

@@ -76,14 +76,9 @@ impl<T> PartitionedTable<T> {
         self.parts[self.part_of(hash)].iter_hash(hash)
     }
 
-    /// Prefetches the buckets of `hashes` if the table is large. A loop that does nothing else lets
-    /// the CPU overlap the cache misses.
-    pub(crate) fn warm(&self, hashes: &[u64]) {
-        if self.parts.len() > 1 {
-            std::hint::black_box(
-                hashes.iter().filter(|hash| self.find(**hash, |_| true).is_some()).count(),
-            );
-        }
+    /// Returns whether it is too large for the CPU's cache.
+    pub(crate) fn is_large(&self) -> bool {
+        self.parts.len() > 1
     }
 
     /// See [`HashTable::find_entry`].
