@@ -48,6 +48,10 @@ impl ProgressLine {
         if !self.enabled {
             return;
         }
+        // The build of a view is not announced, because its job does not belong to the client.
+        if progress.rows_in > 0 && self.jobs.iter().all(|job| job.job_id != progress.job_id) {
+            self.start(&progress.job_id, true);
+        }
         let Some(job) = self.jobs.iter_mut().find(|job| job.job_id == progress.job_id) else {
             return;
         };

@@ -5,9 +5,12 @@
 //! - [`reject`]: rejected rows and dead letters
 //! - [`operator`]: the operators
 //! - [`state`], [`migration`]: operator state, and the checkpoints of earlier releases
+//! - `estimate`: the rows and the state of a view, from samples
 //! - [`batch_query`]: queries over bounded tables, run by DataFusion's batch engine
 
 pub mod batch_query;
+#[doc(hidden)]
+pub mod estimate;
 pub mod migration;
 pub mod operator;
 #[doc(hidden)]

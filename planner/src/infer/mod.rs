@@ -23,8 +23,8 @@ pub(crate) use self::external::{external_input, external_table};
 pub use self::scope::{DELTA_JOINS, FILTERS_ABOVE_STATE};
 pub use self::scope::{Inference, InferenceScope};
 pub(crate) use self::scope::{
-    choose, is_written_by_jobs, list_catalog, note_written, registered, remote_tables, rows,
-    take_external,
+    choose, estimate, is_written_by_jobs, list_catalog, note_written, registered, remote_tables,
+    rows, take_external,
 };
 pub(crate) use self::view::with_absolute_paths;
 use rainstorm_catalog::{Column, ColumnKind, TableDefinition};

@@ -13,6 +13,7 @@ use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefi
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
+use rainstorm_core::graph::JobGraph;
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode};
@@ -82,6 +83,15 @@ pub trait Inference {
     /// Estimates the rows of a table, if that is possible. It may block.
     fn rows(&self, _table: &TableDefinition) -> Option<u64> {
         None
+    }
+
+    /// Describes what the job of a new view would store, if its inputs can be sampled. It may block.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    #[doc(hidden)]
+    fn estimate(&self, _view: &JobGraph) -> rainstorm_core::Result<Option<String>> {
+        Ok(None)
     }
 
     /// Decides something that changes the state of a job but not its result, such as the order of
@@ -196,6 +206,12 @@ pub(crate) fn take_external() -> ExternalTables {
 pub(crate) fn rows(table: &TableDefinition) -> Option<u64> {
     let declared = table.implementation()?.reading().declared_rows(&table.options);
     declared.or_else(|| with_state(|state| Some(Rc::clone(&state.inference)))?.rows(table))
+}
+
+/// See [`Inference::estimate`]. The error has no position.
+pub(crate) fn estimate(view: &JobGraph) -> Result<Option<String>, SqlError> {
+    let inference = with_state(|state| Some(Rc::clone(&state.inference)));
+    inference.map_or(Ok(None), |inference| answer(inference.estimate(view)))
 }
 
 /// See [`Inference::choose`].

@@ -100,7 +100,17 @@ impl ScriptPlanner<'_> {
             _ if let Some((create, freshness)) = statement.new_view() => {
                 let view =
                     self.definer(true).define_materialized(&self.session, create, freshness)?;
-                plans_of_view(&self.checked_job(&view, create.name.span)?)
+                let job = self.checked_job(&view, create.name.span)?;
+                let estimate = if crate::privileges::hidden_reads() == 0 {
+                    crate::infer::estimate(&job.graph)?
+                } else {
+                    // The figures would tell of rows that a view hides.
+                    Some(
+                        "none, because you may not read all the tables behind its views".to_owned(),
+                    )
+                };
+                let estimate = estimate.map(|text| ("estimates".to_owned(), text));
+                plans_of_view(&job).into_iter().chain(estimate).collect()
             }
             _ => {
                 let message = "EXPLAIN takes a SELECT or INSERTs";

@@ -240,6 +240,8 @@ pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> R
         .text("job_id", |view| &view.job_id)
         .optional_text("error", |view| view.error.as_ref())
         .map("settings", |view| view.settings.iter().map(|(key, value)| (&**key, &**value)))?
+        .number("build_rows_read", &|view| view.build_rows_read.map(|rows| rows as i64))
+        .number("build_rows_expected", &|view| view.build_rows_expected.map(|rows| rows as i64))
         .finish()
 }
 

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::block_on;
@@ -14,6 +13,7 @@ use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Upstream};
 use rainstorm_core::connector::{Connector, ConnectorContext};
+use rainstorm_core::graph::JobGraph;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::is_written_by_jobs;
@@ -21,12 +21,12 @@ use rainstorm_filesystem::infer::{InferredTable, InferredTables, infer};
 use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
 use rainstorm_planner::infer::{Inference, InferenceScope};
-use rainstorm_relation::Snapshot;
-use rainstorm_timeline::{Opener, Timestamp};
+use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::table_paths;
+use crate::view_estimate::{Measured, newest};
 
 /// Begins the paths in SDFS.
 const SDFS: &str = "sdfs://";
@@ -182,6 +182,15 @@ impl Inference for Blocking {
         block_on(&self.runtime, rows)?.ok()?
     }
 
+    fn estimate(&self, view: &JobGraph) -> Result<Option<String>> {
+        let storage = self.inference.storage.clone();
+        let Some(opener) = storage.extension::<Arc<Opener>>() else { return Ok(None) };
+        let context = ConnectorContext { storage: storage.clone(), clock: Arc::new(SystemClock) };
+        let measured = async { Measured::of(view, &opener.open().await?, &context).await };
+        let measured = self.cancelled.run_until_cancelled(Box::pin(measured));
+        Ok(Some(block_on(&self.runtime, measured).ok_or_else(cancelled)??.describe(view)))
+    }
+
     fn choose(&self, subject: &str, best: &dyn Fn() -> Option<String>) -> Option<String> {
         if let Some(known) = lock(&self.inference.choices).get(subject) {
             return known.clone();
@@ -196,8 +205,7 @@ impl Inference for Blocking {
 async fn rows_of(storage: &Storage, table: &TableDefinition) -> Result<Option<u64>> {
     let timeline = storage.extension::<Arc<Opener>>().and_then(|opener| opener.if_open());
     if let Some((timeline, relation)) = timeline.zip(table.managed()) {
-        let newest = timeline.read(&[relation], Timestamp::default(), Duration::ZERO).await?;
-        return Ok(newest.snapshots.values().next().map(Snapshot::estimated_rows));
+        return Ok(newest(&timeline, relation).await?.map(|rows| rows.estimated_rows()));
     }
     if table.connector != DEFAULT_CONNECTOR || table.options.contains_key(MONITOR_INTERVAL) {
         return Ok(None);

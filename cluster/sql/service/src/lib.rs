@@ -21,6 +21,7 @@
 //! - `users`: users, their passwords, tokens and roles
 //! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
+//! - `view_estimate`: what a new view will store
 //! - `table_paths`: flushes the tables and views that are read by their paths
 //! - `statements`: lists and cancels planning and batch queries
 //! - `limits`: how many statements may run, in all and for each user
@@ -66,6 +67,7 @@ mod testing;
 mod upgrade;
 #[doc(hidden)]
 pub mod users;
+mod view_estimate;
 
 #[doc(hidden)]
 pub use rainstorm_relation::SharedIndexes;

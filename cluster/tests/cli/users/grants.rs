@@ -207,6 +207,13 @@ async fn a_user_replaces_only_own_views_and_only_with_what_is_granted() {
     let source = "CREATE SOURCE s WITH ('connector' = 'postgres-cdc') FOR ALL TABLES";
     denied(&nan, "sources", &[source, "SHOW SOURCES"]).await;
     assert_eq!(rows(&nan, "SELECT * FROM own").await, ["2"]);
+
+    rows(&ada, "GRANT SELECT ON payroll TO nan").await;
+    for (input, has_estimates) in [("notes", true), ("payroll", false)] {
+        let explain = format!("EXPLAIN CREATE MATERIALIZED VIEW v AS SELECT * FROM {input}");
+        let plan = rows(&nan, &explain).await.concat();
+        assert_eq!(plan.contains("rows of the result"), has_estimates, "{plan}");
+    }
 }
 
 #[tokio::test]

@@ -117,7 +117,7 @@ async fn explain_shows_which_joins_store_rows() {
         format!("SET 'table.optimizer.delta-join.strategy' = 'none'; {plain}"),
     ] {
         let plan = cluster.sql(&script).await.concat();
-        assert!(plan.contains("state: every row") && !plan.contains("index"), "{plan}");
+        assert!(plan.contains("state: every row") && !plan.contains("shared index"), "{plan}");
     }
     assert!(cluster.sql("SHOW MATERIALIZED VIEWS").await.is_empty());
 
@@ -149,4 +149,35 @@ async fn a_replacement_keeps_a_join_that_has_the_same_result() {
         cluster.sql("UPDATE orders SET customer = id % 3 + 1 WHERE customer <> 2; FLUSH").await;
         assert_eq!(cluster.sql("SELECT * FROM v").await, cluster.sql(&query).await);
     }
+}
+
+#[tokio::test]
+async fn keep_state_below_a_join_first_stores_its_rows() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let query = |least: u32, more: &str| {
+        format!(
+            "SELECT p.name, COUNT(*) AS n{more} FROM sales s JOIN products p ON p.id = s.product \
+             WHERE s.amount > {least} GROUP BY p.name"
+        )
+    };
+    let tables =
+        "CREATE TABLE products (id INT, name STRING); CREATE TABLE sales (product INT, amount INT);
+        INSERT INTO products VALUES (1, 'tea'); INSERT INTO sales VALUES (1, 5), (1, 50), (2, 5)";
+    cluster.sql(&format!("{tables}; CREATE MATERIALIZED VIEW v AS {}", query(0, ""))).await;
+    let job = "SELECT job_id FROM rainstorm.materialized_views";
+    let (first_job, alter) = (cluster.sql(job).await, "ALTER MATERIALIZED VIEW v KEEP STATE AS");
+
+    let refused = cluster.attempt(&format!("{alter} {}", query(10, ", MAX(s.amount) AS m"))).await;
+    assert!(refused.stderr.contains("KEEP STATE is not possible"), "{}", refused.stderr);
+    let plan = cluster.sql(&format!("EXPLAIN {alter} {}", query(10, ""))).await.concat();
+    assert!(plan.contains("first rebuilt") && !plan.contains("refused"), "{plan}");
+    assert_eq!(cluster.sql(job).await, first_job);
+
+    let warnings = cluster.attempt(&format!("{alter} {}", query(10, ""))).await.stderr;
+    assert!(warnings.contains("first rebuilt") && !warnings.contains("error"), "{warnings}");
+    // The small sales from before the change still count, also for a new product.
+    cluster
+        .sql("INSERT INTO sales VALUES (1, 6), (1, 60); INSERT INTO products VALUES (2, 'jam'); FLUSH")
+        .await;
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["jam,1", "tea,3"]);
 }

@@ -7,6 +7,7 @@
 mod bounds;
 pub(super) mod pieces;
 mod readers;
+mod sample;
 pub(super) mod source;
 
 use std::collections::BTreeMap;

@@ -19,6 +19,9 @@ export interface Status {
   state: string;
   lag_ms: number | null;
   freshness_ms?: number;
+  /** Only a view that is being built has these. */
+  build_rows_read?: number | null;
+  build_rows_expected?: number | null;
   job_id: string | null;
   error: string | null;
 }
@@ -45,7 +48,8 @@ const RELATIONS = `SELECT
     CASE schema_name WHEN 'public' THEN name ELSE schema_name || '.' || name END AS name,
     kind, connector, comment, owner, depends_on
   FROM rainstorm.relations WHERE kind <> 'system view' ORDER BY 1`;
-const VIEWS = `SELECT name, state, lag_ms, freshness_ms, job_id, error
+const VIEWS = `SELECT name, state, lag_ms, freshness_ms, job_id, error,
+    build_rows_read, build_rows_expected
   FROM rainstorm.materialized_views`;
 
 export async function loadRelations(signal: AbortSignal): Promise<Relation[]> {

@@ -6,6 +6,7 @@ use rainstorm_base::time::Instant;
 use rainstorm_core::connector;
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::steps::Step;
+use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::{ScriptRun, Scripts};
@@ -51,6 +52,22 @@ impl Notices {
             send(events, Event::Warning(self.quoting.warning(warning))).await?;
         }
         Ok(())
+    }
+
+    /// Sends how many rows the job of a view has read, unless the client may not know of them.
+    pub(super) async fn send_rows_read(
+        &self,
+        job: &Job,
+        title: String,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        // Its other counts are not those of the statement.
+        let rows_in = job.progress().rows_in;
+        if rows_in == 0 || self.quoting == Quoting::Hidden {
+            return Ok(());
+        }
+        send(events, Event::Progress(Progress { job_id: title, rows_in, ..Progress::default() }))
+            .await
     }
 
     /// Sends the cause if the job has restarted since the last call.

@@ -1,14 +1,23 @@
 // Parts that name or describe a table, a view or a sink.
 
 import type { JSX } from "preact";
-import { type Relation, loadDefinition } from "../../api/catalog";
+import { type Relation, type Status, loadDefinition } from "../../api/catalog";
 import { Panel, PollFailure } from "../../components/parts";
+import { compact } from "../../format";
 import { usePoll } from "../../poll";
 import { link } from "../../route";
 import { Highlighted } from "../sql/highlighted";
 
 export function kindOf({ kind, connector }: Relation): string {
   return connector ? `${connector} ${kind}` : kind;
+}
+
+/** Says how far the build of a view has come, if it is being built. */
+export function buildProgress(status: Status): string | undefined {
+  const { build_rows_read: read, build_rows_expected: expected } = status;
+  if (read == null) return undefined;
+  const total = expected != null && expected >= read ? ` of ${compact(expected)}` : "";
+  return `${compact(read)}${total} rows read`;
 }
 
 export function RelationLink({ name }: { name: string }): JSX.Element {

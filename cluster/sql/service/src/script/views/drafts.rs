@@ -51,7 +51,8 @@ impl ScriptRun {
             Box::pin(self.scripts.pipelines.start_of(&timeline, draft, keeps_state)).await?;
         let lines =
             start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
-        let lines = lines.chain(start.warning.map(|warning| format!("warning: {warning}")));
+        let warnings = start.needs_stored_joins.into_iter().chain(start.warning.as_deref());
+        let lines = lines.chain(warnings.map(|warning| format!("warning: {warning}")));
         let lines: ArrayRef = Arc::new(StringViewArray::from_iter_values(lines));
         let rows = RecordBatch::try_from_iter([("plan", lines)])
             .map_err(|it| Error::compute("explain", it))?;
@@ -210,6 +211,11 @@ impl Pipelines {
             let mut start = Box::pin(self.start_of(&timeline, draft, keeps_state)).await?;
             if let Some(why) = &start.refusal {
                 return Err(refused(why).into());
+            }
+            if let Some(warning) = start.needs_stored_joins {
+                send(events, Event::Warning(warning.to_owned())).await?;
+                Box::pin(self.store_joins(name, audience, events)).await?;
+                continue;
             }
             let stored = StoredBuild { pipelines: self, build: &build, timeline: &timeline };
             if !Box::pin(start.submit(stored, &timeline)).await? {

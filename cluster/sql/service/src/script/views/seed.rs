@@ -38,6 +38,9 @@ const FILE_BYTES: usize = 16 << 20;
 const MAY_DIFFER: &str = "with KEEP STATE, the change applies only to future rows, so the view may \
     differ from its query; rows that the old WHERE or HAVING left out stay missing";
 
+const STORES_JOINS: &str = "KEEP STATE needs the rows of the view's joins, so the view is first \
+    rebuilt from its present query, with joins that store rows";
+
 /// The view that a draft is to replace, at one of its checkpoints.
 struct Original {
     table: Arc<TableDefinition>,
@@ -56,6 +59,8 @@ pub(super) struct Start {
     /// Why it cannot start, if it cannot.
     pub(super) refusal: Option<String>,
     pub(super) warning: Option<String>,
+    /// Why its original must be rebuilt without delta joins first, if it must. It cannot be submitted then.
+    pub(super) needs_stored_joins: Option<&'static str>,
     relation: Arc<Definition>,
     definitions: Catalog,
     request: ExecuteRequest,
@@ -87,29 +92,23 @@ impl Pipelines {
         let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
         let gone =
             || Error::Invalid("the view has been dropped or replaced in the meantime".to_owned());
-        let original =
+        let mut original =
             Box::pin(self.original(timeline, catalog.original_of(draft).ok_or_else(gone)?)).await?;
         let build = Build::new(&record.build_name(record.build));
         let stored = StoredBuild { pipelines: self, build: &build, timeline };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
-        let mut best: Option<Candidate> = None;
-        for choices in choices_for(&original, keeps_state) {
-            let planned =
-                Box::pin(self.planner.plan_with(&definitions, &request, Some(&choices))).await;
-            let next = match (planned, &best) {
-                (Err(_), Some(_)) => continue,
-                (planned, _) => {
-                    candidate(timeline, &original, planned?, (&build.name, keeps_state))?
-                }
-            };
-            if best.as_ref().is_none_or(|best| next.repeated.len() < best.repeated.len()) {
-                best = Some(next);
-            }
-            if best.as_ref().is_some_and(|best| best.repeated.is_empty()) {
-                break;
-            }
+        let job = (&definitions, &request);
+        let mut best =
+            Box::pin(self.best_candidate(timeline, &original, job, Some(&build.name), keeps_state))
+                .await?;
+        let mut needs_stored_joins = None;
+        if keeps_state
+            && !best.repeated.is_empty()
+            && Box::pin(self.assume_stored_joins(&mut original, catalog, timeline)).await?
+        {
+            best = Box::pin(self.best_candidate(timeline, &original, job, None, true)).await?;
+            needs_stored_joins = Some(STORES_JOINS);
         }
-        let best = best.ok_or_else(|| Error::Internal("a draft has no plan".to_owned()))?;
         let refusal = if let Some((table, cause)) = best.repeated.first().filter(|_| keeps_state) {
             Some(format!(
                 "KEEP STATE is not possible, because {cause}, so table '{table}' must be read again; it \
@@ -130,6 +129,7 @@ impl Pipelines {
             lines: best.lines,
             warning: (best.may_differ_from_query && refusal.is_none())
                 .then(|| MAY_DIFFER.to_owned()),
+            needs_stored_joins: needs_stored_joins.filter(|_| refusal.is_none()),
             refusal,
             relation,
             definitions,
@@ -137,6 +137,54 @@ impl Pipelines {
             seed: best.seed,
             held,
         })
+    }
+
+    /// Plans a draft so that it reads the fewest tables again. It gets a seed if its job has a name.
+    async fn best_candidate(
+        &self,
+        timeline: &Timeline,
+        original: &Original,
+        (definitions, request): (&Catalog, &ExecuteRequest),
+        job: Option<&str>,
+        keeps_state: bool,
+    ) -> Result<Candidate, Stop> {
+        let mut best: Option<Candidate> = None;
+        for choices in choices_for(original, keeps_state) {
+            let planned =
+                Box::pin(self.planner.plan_with(definitions, request, Some(&choices))).await;
+            let next = match (planned, &best) {
+                (Err(_), Some(_)) => continue,
+                (planned, _) => candidate(timeline, original, planned?, (job, keeps_state))?,
+            };
+            if best.as_ref().is_none_or(|best| next.repeated.len() < best.repeated.len()) {
+                best = Some(next);
+            }
+            if best.as_ref().is_some_and(|best| best.repeated.is_empty()) {
+                break;
+            }
+        }
+        Ok(best.ok_or_else(|| Error::Internal("a draft has no plan".to_owned()))?)
+    }
+
+    /// Gives a running original with delta joins the graph that it would have without them. Returns whether
+    /// it is such a view.
+    async fn assume_stored_joins(
+        self: &Arc<Self>,
+        original: &mut Original,
+        catalog: &Catalog,
+        timeline: &Arc<Timeline>,
+    ) -> Result<bool, Stop> {
+        let record = original.table.materialization().filter(|record| !record.is_suspended);
+        let checkpoint =
+            original.checkpoint.as_mut().filter(|_| !original.graph.delta_joins().is_empty());
+        let Some((record, checkpoint)) = record.zip(checkpoint) else { return Ok(false) };
+        checkpoint.choices.remove(DELTA_JOINS[0]);
+        let build = Build::new(&record.build_name(original.build));
+        let stored = StoredBuild { pipelines: self, build: &build, timeline };
+        let (definitions, request) = stored.new_job(&original.table, &record, catalog).await?;
+        let planned = self.planner.plan_with(&definitions, &request, Some(&checkpoint.choices));
+        original.graph = job_in(Box::pin(planned).await?)?.0;
+        Ok(true)
     }
 
     async fn original(
@@ -356,7 +404,7 @@ fn candidate(
     timeline: &Timeline,
     original: &Original,
     planned: Planned,
-    (job, keeps_state): (&str, bool),
+    (job, keeps_state): (Option<&str>, bool),
 ) -> Result<Candidate> {
     let choices = planned.replan_inputs.choices.clone();
     let (mut graph, semantics) = job_in(planned)?;
@@ -390,7 +438,7 @@ fn candidate(
     let inheritance = Inheritance::new(predecessor, &graph, keeps_state)?;
     let (repeated, added): (Vec<_>, Vec<_>) =
         inheritance.new_sources().partition(|(it, _)| inheritance.was_read(it));
-    let mut seed = inheritance.seed(job)?;
+    let mut seed = job.map(|job| inheritance.seed(job)).transpose()?.flatten();
     if let Some(Seed { manifest, .. }) = &mut seed {
         (manifest.semantics, manifest.choices) = (semantics, choices);
     }

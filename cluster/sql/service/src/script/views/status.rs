@@ -8,6 +8,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{Catalog, Materialization, Namespace, Unreadable};
+use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_pipelines::build::{Failure, State};
@@ -21,6 +22,7 @@ use crate::planning::RESTORED_VARIABLE;
 use crate::quoting::Quoting;
 use crate::script::pipelines::Pipelines;
 use crate::upgrade;
+use crate::view_estimate::rows_of_source;
 
 /// The state of a materialized view.
 #[derive(Debug, Clone)]
@@ -43,6 +45,10 @@ pub struct ViewStatus {
     pub error: Option<String>,
     /// The settings of its jobs that differ from the defaults.
     pub settings: BTreeMap<String, String>,
+    /// The rows that its job has read, while it is being built.
+    pub build_rows_read: Option<u64>,
+    /// The rows of its inputs, while it is being built and if all of them are managed relations.
+    pub build_rows_expected: Option<u64>,
     is_complete: bool,
 }
 
@@ -77,6 +83,8 @@ impl ViewStatus {
             job_id: String::new(),
             error: Some(view.reason.clone()),
             settings: BTreeMap::new(),
+            build_rows_read: None,
+            build_rows_expected: None,
             is_complete: false,
         }
     }
@@ -329,6 +337,7 @@ impl Pipelines {
             _ if job.as_ref().is_some_and(|job| job.state() == JobState::Running) => "running",
             _ => "restarting",
         };
+        let building = job.clone().filter(|_| matches!(state, "building" | "rebuilding"));
         let error = match fault {
             Some(Fault::Stale(error) | Fault::Failed(error) | Fault::Forbidden(error)) => {
                 Some(error)
@@ -343,12 +352,25 @@ impl Pipelines {
             state,
             freshness_ms: record.freshness_ms,
             settings: record.settings.clone(),
+            build_rows_read: building.as_ref().map(|job| job.progress().rows_in),
+            build_rows_expected: self.input_rows(building.and_then(|job| job.graph())).await,
             refreshed_ms: self.refreshed_ms(record).await,
             checkpoint,
             job_id,
             error,
             is_complete,
         }
+    }
+
+    /// Estimates the rows of a job's inputs, if all of them are managed relations.
+    async fn input_rows(&self, graph: Option<Arc<JobGraph>>) -> Option<u64> {
+        let (graph, timeline, mut rows) = (graph?, self.runner.timeline().if_open()?, 0);
+        for stage in &graph.stages {
+            if let Some(source) = &stage.source {
+                rows += Box::pin(rows_of_source(&timeline, source)).await?.estimated_rows();
+            }
+        }
+        Some(rows)
     }
 
     /// Returns the time as of which the served rows of a view are current. If its job has not run

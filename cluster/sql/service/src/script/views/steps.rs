@@ -30,6 +30,8 @@ use crate::statements::Listing;
 const LISTING_DELAY: Duration = Duration::from_secs(15);
 /// How often the client that waits for a build is told of its job's warnings and waits.
 const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
+/// The setting that turns delta joins off.
+const DELTA_JOIN_STRATEGY: &str = "table.optimizer.delta-join.strategy";
 /// How often FLUSH looks whether a sink has published its checkpoint.
 const PUBLICATION_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -126,6 +128,27 @@ impl Pipelines {
         }
     }
 
+    /// Rebuilds a view with joins that store their rows.
+    pub(super) async fn store_joins(
+        self: &Arc<Self>,
+        name: &str,
+        audience: &Audience,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        Box::pin(self.check_history(name)).await?;
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let record = catalog.exact_table(name).and_then(|view| view.materialization());
+        let id = record.ok_or_else(|| dropped(name))?.id;
+        let change = |record: &mut Materialization| {
+            record.settings.insert(DELTA_JOIN_STRATEGY.to_owned(), "none".to_owned());
+            record.build += 1;
+        };
+        let build = ViewAction::Build(self.change_view((name, &id), change).await?.build);
+        let mut step = ViewStep::new(name.to_owned(), id, build);
+        step.is_forced = true;
+        Box::pin(self.apply(&step, audience, events)).await
+    }
+
     /// Warns if a resumed sink stays stopped, or may differ from its target.
     async fn warn_of_resumed(
         &self,
@@ -161,6 +184,7 @@ impl Pipelines {
             job.take_input_warnings(job.state() == JobState::Finished);
             notices.send_warnings(job, events).await?;
             notices.send_restart(job, events).await?;
+            notices.send_rows_read(job, title(catalog, view), events).await?;
         }
         let reason = job
             .and_then(|job| job.waits_for_source().or_else(|| job.waits_for_sink()))
