@@ -20,7 +20,15 @@ MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
 MEASURES += ["views", "timeline", "statements", "many-views", "catalog", "kafka-view"]
 MEASURES += ["replace", "source"]
-MEASURES += ["subscribers", "python", "tpch", "tables", "iceberg", "iceberg-commits"]
+MEASURES += [
+    "subscribers",
+    "python",
+    "tpch",
+    "tpch-together",
+    "tables",
+    "iceberg",
+    "iceberg-commits",
+]
 MEASURES += ["s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
 WORKER_COUNTS = ["2", "4", "8", "16"]

@@ -380,6 +380,12 @@ def test_tpch_views_have_the_rows_of_duckdb_after_a_refresh(measured):
     assert all(it.values[0] > 0 for it in figures.values())
 
 
+def test_tpch_views_are_estimated_and_follow_changes_of_all_their_tables(measured):
+    figures = measured("tpch-together", "--tpch-scale", "0.01", "--tpch-queries", "q3")
+    assert figures["estimates within a factor of two"].values == [1]
+    assert all(it.values[0] > 0 for it in figures.values())
+
+
 def test_an_iceberg_table_has_the_sums_of_duckdb_after_many_commits(measured):
     figures = measured("iceberg-commits", "--events", "30000")
     assert figures["ms for each commit"].details == "30 commits"
