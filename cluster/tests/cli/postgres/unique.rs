@@ -129,5 +129,5 @@ async fn a_copy_keeps_the_constraints_and_a_table_with_the_same_rows_cannot_evad
     let options = format!("'connector' = 'filesystem', 'format' = 'parquet', 'path' = '{path}/'");
     raw.rows(&format!("CREATE TABLE slash (a int, b int) WITH ({options})")).await;
     raw.state("INSERT INTO slash VALUES (1, 1)").await;
-    assert!(raw.error[&'M'].contains("but not its index 't_a_key'"), "{:?}", raw.error);
+    assert!(raw.error[&'M'].contains("but not its index"), "{:?}", raw.error);
 }

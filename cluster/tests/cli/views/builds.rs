@@ -34,7 +34,7 @@ async fn explain_estimates_the_result_the_state_and_the_indexes() {
         SET 'table.sql-dialect' = 'postgres';
         CREATE TABLE meters (id bigint PRIMARY KEY, street bigint);
         CREATE TABLE readings (meter bigint, watts bigint);
-        CREATE TABLE alarms (meter bigint) WITH ('connector' = 'http');
+        CREATE TABLE alarms (meter bigint) WITH ('connector' = 'datagen');
         INSERT INTO meters SELECT n, n / 4 FROM generate_series(0, 19999) n;
         INSERT INTO readings SELECT n * 7919 % 20000, n FROM generate_series(1, 140000) n";
     cluster.sql(tables).await;
