@@ -91,7 +91,8 @@ class Together:
 
     def sizes(self) -> Iterator[Figure]:
         """Compares the estimates with the state and with the indexes that have been needed."""
-        states, indexes = (dict(self.benchmark.execute(sql)) for sql in (STATE, INDEXES))
+        states = {view: int(size) for view, size in self.benchmark.execute(STATE)}
+        indexes = {index: int(size) for index, size in self.benchmark.execute(INDEXES)}
         misses = []
         for name, estimates in self.estimates.items():
             sizes = {"": states[name]} | {it: indexes[it] for it in estimates if it in indexes}
