@@ -24,6 +24,8 @@ const QUERIES: &[&str] = &[
     "SELECT name FROM customers c WHERE NOT EXISTS (SELECT 1 FROM orders o WHERE o.customer = c.id)
      OR id IN (SELECT order_id FROM notes)",
     "SELECT v.name, o.state FROM v0 v JOIN orders o ON o.id = v.id",
+    "SELECT o.state, a.lo FROM orders o JOIN
+     (SELECT customer, MIN(id) AS lo, MAX(id) AS hi FROM orders GROUP BY customer) a ON a.hi = o.id",
 ];
 
 const CHANGES: &[&str] = &[

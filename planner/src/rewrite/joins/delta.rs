@@ -152,7 +152,9 @@ fn is_stored_column(column: usize, node: &Derived<'_>) -> bool {
                 position.is_some_and(|position| is_stored_column(position, input))
             })
         }
-        (_, [input]) => is_stored_column(column, input),
+        (LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_), [input]) => {
+            is_stored_column(column, input)
+        }
         _ => false,
     }
 }
