@@ -123,38 +123,54 @@ impl Timeline {
 
     /// Returns whether upserts are files that certainly only add rows with new keys, and so need not be written
     /// again.
-    async fn have_new_keys(
+    pub(super) async fn have_new_keys(
         self: &Arc<Self>,
         snapshot: &Snapshot,
         upserts: &[Part],
         bytes_max: usize,
     ) -> Result<bool> {
-        let (relation, rows) =
-            (&snapshot.relation, upserts.iter().map(Part::rows).sum::<u64>() as usize);
         let only_adds = |part: &Part| matches!(part, Part::File(file) if !file.has_retractions);
-        if !upserts.iter().all(only_adds) || rows * size_of::<u64>() > bytes_max {
+        if !upserts.iter().all(only_adds) {
             return Ok(false);
         }
+        let relation = &snapshot.relation;
         let columns = Arc::new(relation.schema.project(&relation.key).map_err(failed)?);
-        let (mut all, mut unchecked, mut bytes) = (Vec::with_capacity(rows), Vec::new(), 0);
-        for part in upserts {
-            let mut batches = part.read(&columns, &self.context);
-            while let Some(batch) = batches.try_next().await? {
-                all.extend(hashes(batch.rows().columns())?);
-                bytes += batch.memory_bytes() + batch.num_rows() * PASS_ROW_BYTES;
-                unchecked.push(batch.into_parts().0);
-                if bytes > bytes_max / 2 || all.len() == rows {
-                    let found =
-                        self.rows_with_keys(snapshot, &std::mem::take(&mut unchecked)).await?;
-                    if found.iter().any(|rows| rows.num_rows() > 0) {
+        // Each pass reads only the keys, and compares a share of their hashes.
+        let hashes_max = bytes_max / size_of::<u64>();
+        let passes = upserts.iter().map(Part::rows).sum::<u64>() / (hashes_max as u64 / 2 + 1) + 1;
+        let (mut unchecked, mut bytes) = (Vec::new(), 0);
+        for pass in 0..passes {
+            let mut share = Vec::new();
+            for part in upserts {
+                let mut batches = part.read(&columns, &self.context);
+                while let Some(batch) = batches.try_next().await? {
+                    let all = hashes(batch.rows().columns())?;
+                    share.extend(all.into_iter().filter(|hash| hash % passes == pass));
+                    if pass == 0 {
+                        bytes += batch.memory_bytes() + batch.num_rows() * PASS_ROW_BYTES;
+                        unchecked.push(batch.into_parts().0);
+                    }
+                    if bytes > bytes_max / 2 {
+                        if self.has_any_key(snapshot, &std::mem::take(&mut unchecked)).await? {
+                            return Ok(false);
+                        }
+                        bytes = 0;
+                    }
+                    if share.len() > hashes_max {
                         return Ok(false);
                     }
-                    bytes = 0;
                 }
             }
+            share.sort_unstable();
+            if share.windows(2).any(|pair| pair[0] == pair[1]) {
+                return Ok(false);
+            }
         }
-        all.sort_unstable();
-        Ok(unchecked.is_empty() && all.windows(2).all(|pair| pair[0] != pair[1]))
+        Ok(!self.has_any_key(snapshot, &unchecked).await?)
+    }
+
+    async fn has_any_key(self: &Arc<Self>, rows: &Snapshot, keys: &[RecordBatch]) -> Result<bool> {
+        Ok(self.rows_with_keys(rows, keys).await?.iter().any(|found| found.num_rows() > 0))
     }
 
     /// Reads the upserts once for each range of hashes whose keys fit into `bytes_max`.

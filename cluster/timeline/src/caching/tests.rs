@@ -20,7 +20,7 @@ use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
 use rainstorm_core::memory::Reservation;
 use rainstorm_core::storage::Storage;
-use rainstorm_relation::{Part, Snapshot, net};
+use rainstorm_relation::{Part, PartWriter, Snapshot, net};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -196,6 +196,23 @@ async fn the_last_upsert_of_each_key_counts_however_many_passes_it_takes() {
         let mut rows: Vec<_> = changes.iter().flat_map(|it| rows_of(it.rows())).collect();
         assert_eq!(sorted(rows.split_off(left.len())), entered);
         assert_eq!(sorted(rows), left);
+    }
+}
+
+#[tokio::test]
+async fn new_keys_are_recognised_however_many_passes_it_takes() {
+    let (leader, table) = (Leader::open().await, relation("t", &[0]));
+    let snapshot = leader.write(&table, changes_of(&[], &[(Some(-1), None)])).await;
+    for (last, are_new) in [(-2, true), (-1, false), (7, false)] {
+        let mut rows = numbered(30_000);
+        rows.push((Some(last), None));
+        let mut writer = PartWriter::new(&table, &leader.timeline.context);
+        writer.push(Batch::insert(batch_of(&rows))).await.unwrap();
+        let parts = writer.finish().await.unwrap();
+        for bytes_max in [64 << 20, 100_000] {
+            let found = leader.timeline.have_new_keys(&snapshot, &parts, bytes_max).await;
+            assert_eq!(found.unwrap(), are_new, "{last} with {bytes_max} bytes");
+        }
     }
 }
 
