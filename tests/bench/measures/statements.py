@@ -46,7 +46,7 @@ CREATE TABLE items (id bigint PRIMARY KEY, product int, price numeric(12, 2), no
 
 
 def thousand_queries(options: Options, server: str, query: str) -> Usage:
-    script = f"\\set n random(1, {ACCOUNTS_PER_BRANCH})\n{query}"
+    script = f"\\set n random(1, {ACCOUNTS_PER_BRANCH})\n{query};\n"
     return Usage(1000 / pgbench(options, server, script)[0], 0, 0)
 
 
@@ -87,9 +87,9 @@ def figures(options: Options, servers: tuple[str, str]) -> Iterator[Figure]:
     run(servers[1], "VACUUM ANALYZE")
     for case, query in QUERIES.items():
         jobs = on_both(partial(thousand_queries, options, query=query))
-        yield in_turns(options, f"{case}: rate", rows, jobs, as_rates=True)
+        yield in_turns(options, f"{case}: rate", 1000, jobs, as_rates=True)
     jobs = on_both(partial(thousand_transactions, options))
-    yield in_turns(options, "pgbench's transaction, 8 clients: rate", rows, jobs, as_rates=True)
+    yield in_turns(options, "pgbench's transaction, 8 clients: rate", 1000, jobs, as_rates=True)
     lines = (f"{n}\t{n * 7919 % 10000}\t{n % 1000}.25\tnote {n * 104729:x}\n" for n in range(rows))
     jobs = on_both(partial(load, lines="".join(lines).encode()))
     yield in_turns(options, "COPY into a table with a key: time", rows, jobs, time_ratio)
