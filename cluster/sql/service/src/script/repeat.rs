@@ -144,6 +144,10 @@ impl Scripts {
         let Some((kept, input)) = self.input_of(asked, &state, filling).await else {
             return Ok(None);
         };
+        if matches!(input, Input::Values(_)) && asked.statement.text().len() > SHORT_BYTES {
+            // Planning so many values might not fit, also if this is the leader's first write.
+            Box::pin(self.timeline()).await?;
+        }
         let fits = |open: &Arc<Transaction>| !open.is_repeatable() && kept.lineages.is_empty();
         let Some(timeline) =
             self.runner.timeline().if_open().filter(|_| transaction.as_ref().is_none_or(fits))
