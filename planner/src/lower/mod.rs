@@ -182,13 +182,17 @@ impl<'a> Lowering<'a> {
         }
     }
 
+    /// Adds a warning about growing state, unless this is a view whose stored inputs bound that state.
+    fn warn_if_unbounded(&mut self, warning: String) {
+        if !self.is_view || self.reads_stream {
+            self.warn(warning);
+        }
+    }
+
     /// Warns that state grows without a bound. `ttl` says what a TTL would expire, and at what cost.
     /// A view gets no such advice, because its rows must equal the result of its query.
     fn warn_of_growth(&mut self, state: &str, ttl: &str) {
-        if self.is_view && !self.reads_stream {
-            return;
-        }
-        self.warn(if self.is_view {
+        self.warn_if_unbounded(if self.is_view {
             format!("{state} indefinitely, so the state of the view grows with its input")
         } else {
             format!("{state} indefinitely; set 'table.exec.state.ttl' to expire {ttl}")

@@ -123,6 +123,14 @@ async fn explain_shows_which_joins_store_rows() {
     }
     assert!(cluster.sql("SHOW MATERIALIZED VIEWS").await.is_empty());
 
+    for query in [
+        "SELECT id FROM orders ORDER BY id LIMIT 2",
+        "SELECT RANK() OVER (ORDER BY id) AS r FROM orders",
+    ] {
+        let plan =
+            cluster.sql(&format!("EXPLAIN CREATE MATERIALIZED VIEW v AS {query}")).await.concat();
+        assert!(!plan.contains("indefinitely"), "{plan}");
+    }
     let unbounded = "CREATE TABLE clicks (id INT) WITH ('connector' = 'http');
         CREATE MATERIALIZED VIEW v AS SELECT o.state FROM clicks c JOIN orders o ON o.id = c.id";
     let warnings = cluster.attempt(unbounded).await.stderr;

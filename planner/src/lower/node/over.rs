@@ -104,7 +104,7 @@ impl Lowering<'_> {
         if keys.is_empty() {
             let warning = "OverAggregate keeps every row indefinitely, because any new row \
                 can change earlier results";
-            self.warn(warning.to_owned());
+            self.warn_if_unbounded(warning.to_owned());
         } else if self.settings.state_ttl.is_none() {
             let names = keys.iter().map(|key| fields[*key].name().as_str()).collect::<Vec<_>>();
             let by = with_sql_types(&names.join(", "));

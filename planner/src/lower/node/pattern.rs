@@ -95,7 +95,7 @@ impl Lowering<'_> {
             );
         }
         if !input.bounded && node.rule.within_ms.is_none() {
-            self.warn(
+            self.warn_if_unbounded(
                 "MatchRecognize keeps the rows of a partial match indefinitely; add WITHIN"
                     .to_owned(),
             );

@@ -87,7 +87,7 @@ impl Lowering<'_> {
         let by = format!(" by {}", names.join(", "));
         let what = if is_short { "the first rows of every key" } else { "every row" };
         if names.is_empty() {
-            self.warn(
+            self.warn_if_unbounded(
                 "TopN keeps every row indefinitely, because any row can enter the top N later"
                     .to_owned(),
             );
