@@ -23,6 +23,9 @@ use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
 const GROUP_ROWS: usize = 96 << 10;
 /// The maximum size of a row group, which limits groups of wide rows.
 const GROUP_BYTES: usize = 32 << 20;
+/// The size at which a column gives up its dictionary. A larger one costs more time than compressing the
+/// values does, and rarely makes the file smaller.
+const DICTIONARY_BYTES: usize = 128 << 10;
 /// The number of rows in a page of a sorted file. A lookup by key decodes one page of each column.
 const SORTED_PAGE_ROWS: usize = 4 << 10;
 /// The footer memory per column chunk, in bytes: statistics and indexes.
@@ -210,6 +213,7 @@ impl Encoder {
 pub fn parquet_properties() -> WriterPropertiesBuilder {
     WriterProperties::builder()
         .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
+        .set_dictionary_page_size_limit(DICTIONARY_BYTES)
         .set_max_row_group_row_count(Some(GROUP_ROWS))
         .set_max_row_group_bytes(Some(GROUP_BYTES))
 }
