@@ -36,6 +36,10 @@ const CHANGES_MAX: usize = 16;
 /// A scan is cheaper than a lookup of more than this share of the rows, unless they are few.
 const SCAN_DIVISOR: u64 = 32;
 const FEW_ROWS: u64 = 16 << 10;
+/// Fetching a block of an index costs about as much as scanning half this many rows. A lookup that gives up
+/// has thus wasted half a scan.
+const ROWS_PER_FETCH: u64 = 4 << 10;
+const FEW_FETCHES: u64 = 256;
 /// The most bytes that a lookup returns.
 const FOUND_BYTES_MAX: usize = 32 << 20;
 /// The most pieces that a scan reads at once.
@@ -199,9 +203,13 @@ impl RelationAtTick {
         if ranges.len() > rows_max {
             return Ok(None);
         }
+        let fetches_max = (snapshot.estimated_rows() / ROWS_PER_FETCH).max(FEW_FETCHES);
         let mut reader = self.relation.indexes.read(&snapshot, &index, ranges, false).await?;
         let (mut found, mut rows, mut bytes) = (Vec::new(), 0, 0);
         while let Some(batch) = reader.next(usize::MAX).await? {
+            if reader.fetched_blocks() > fetches_max && !reader.has_ended() {
+                return Ok(None);
+            }
             let batch = conform(&batch, wanted)?;
             (rows, bytes) = (rows + batch.num_rows(), bytes + row_bytes(&batch));
             if rows > rows_max || bytes > FOUND_BYTES_MAX {

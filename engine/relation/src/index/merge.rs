@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arrow::array::{Array, Int8Array, RecordBatch};
 use arrow::compute::interleave;
@@ -32,6 +33,8 @@ pub(super) struct Runs {
     pub(super) layout: Arc<Layout>,
     /// Oldest first.
     pub(super) list: Vec<(CacheKey, Run)>,
+    /// How many blocks the cache has lacked.
+    pub(super) fetched_blocks: AtomicU64,
 }
 
 /// A section of a stored run that may have wanted entries.
@@ -150,6 +153,7 @@ impl Runs {
         if let Some(Run::InMemory(block)) = self.indexes.cache.get(&key) {
             return Ok(block);
         }
+        self.fetched_blocks.fetch_add(1, Relaxed);
         let block = Arc::new(run.read(bytes, &self.layout).boxed().await?);
         self.indexes.cache.put(key, Run::InMemory(Arc::clone(&block)), None);
         Ok(block)

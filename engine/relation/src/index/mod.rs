@@ -137,7 +137,7 @@ impl Indexes {
     ) -> Result<Runs> {
         let layout = self.layout(&snapshot.relation, columns)?;
         let list = self.runs(snapshot, &layout, awaited_bytes).await?;
-        Ok(Runs { indexes: Arc::clone(self), layout, list })
+        Ok(Runs { indexes: Arc::clone(self), layout, list, fetched_blocks: 0.into() })
     }
 
     /// Returns the layout of an index, and notes its use.

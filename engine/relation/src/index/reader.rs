@@ -1,6 +1,7 @@
 //! Reads the rows of a snapshot in the order of an index.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
@@ -28,12 +29,23 @@ pub struct IndexReader {
 }
 
 impl IndexReader {
+    /// Returns how many blocks it has read from the store, because the cache lacked them.
+    pub(crate) fn fetched_blocks(&self) -> u64 {
+        let all = self.primary.iter().chain([&self.index]);
+        all.map(|runs| runs.fetched_blocks.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Returns whether it has returned all rows.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
     /// Returns the next rows, or `None` at the end. They may be more or fewer than `wanted`, or none.
     ///
     /// # Errors
     /// `Storage`, also if a run has been deleted. The relation's files can still be scanned.
     pub async fn next(&mut self, wanted: usize) -> Result<Option<RecordBatch>> {
-        if self.ranges.is_empty() {
+        if self.has_ended() {
             return Ok(None);
         }
         let wanted = wanted.min(self.primary.as_ref().map_or(TARGET_BATCH_ROWS, |_| FETCHED_ROWS));

@@ -73,6 +73,22 @@ async fn a_cold_search_reads_as_many_blocks_of_a_large_table_as_of_a_small_one()
 }
 
 #[tokio::test]
+async fn a_reader_counts_the_blocks_that_the_cache_lacks() {
+    let relation = numbered(200).await;
+    let snapshot = relation.snapshot().await;
+    let indexes =
+        Indexes::with_sizes(&relation.context, Sizes { cache_bytes: 64 << 20, ..TINY_RUNS });
+    let mut counts = Vec::new();
+    for _ in 0..2 {
+        let all = vec![KeyRange::default()];
+        let mut reader = indexes.read(&snapshot, &[2], all, false).await.unwrap();
+        while reader.next(usize::MAX).await.unwrap().is_some() {}
+        counts.push(reader.fetched_blocks());
+    }
+    assert!(counts[0] >= 100 && counts[1] == 0, "{counts:?}");
+}
+
+#[tokio::test]
 async fn a_damaged_run_is_an_error_and_a_deleted_one_is_built_again() {
     let relation = numbered(20).await;
     let snapshot = relation.snapshot().await;
