@@ -26,6 +26,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::Loading;
 use super::at_once::readable_version;
+use super::update::BULK_ROWS;
 use crate::keyed::MEMORY_HOLDER;
 use crate::keyed::testing::{Row, batch_of, changes_of, relation, rows_of};
 use crate::{Access, Opener, Probe, Timeline, Timestamp, ViewCommit, ViewSpec, Write};
@@ -263,6 +264,21 @@ async fn a_relation_that_is_not_used_makes_room_and_an_idle_one_is_dropped() {
         leader.wait(Duration::from_mins(11));
         tokio::task::yield_now().await;
     }
+}
+
+#[tokio::test]
+async fn a_table_leaves_the_store_after_a_bulk_change_and_is_loaded_again() {
+    let (leader, table) = (Leader::open().await, relation("t", &[0]));
+    let rows = numbered(BULK_ROWS as i64 + 3);
+    assert!(leader.is_cached(&leader.write(&table, changes_of(&[], &rows[..3])).await).await);
+    let after = leader.write(&table, changes_of(&rows[..1], &rows[3..])).await;
+    while !lock(&leader.timeline.keyed.entries).is_empty() {
+        tokio::task::yield_now().await;
+    }
+    assert!(leader.is_cached(&after).await);
+    let keys = [batch_of(&rows[..5]).project(&[0]).unwrap()];
+    let found = leader.timeline.rows_with_keys(&after, &keys).await.unwrap();
+    assert_eq!(sorted(found.iter().flat_map(rows_of).collect()), rows[1..5]);
 }
 
 #[tokio::test]

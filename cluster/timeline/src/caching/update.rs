@@ -17,6 +17,8 @@ use crate::timeline::Timeline;
 
 /// The time between two compactions of rows that change.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
+/// A table is loaded again after changes with this many rows, if they are more than it has.
+pub(super) const BULK_ROWS: u64 = 1 << 16;
 /// How long a relation is read from its files after its first failure, and after many.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_mins(1), Duration::from_hours(1));
 
@@ -83,6 +85,10 @@ impl Timeline {
             if !self.with(url, |it| Arc::ptr_eq(&it.stored.definition, &written))? {
                 break;
             }
+            // The readers of a view would wait for a load at each of its large ticks.
+            if updater.is_outweighed_by(&changes) && !self.is_view(url) {
+                break;
+            }
             let reached = changes.last().map_or(changed, |change| change.at.max(changed));
             if !changes.is_empty() {
                 compaction = compaction.min(clock.instant() + COMPACTION_INTERVAL);
@@ -142,6 +148,12 @@ impl Updater {
         }
         self.writer.publish(snapshot.changed, snapshot.changed, self.now())?;
         Ok(self)
+    }
+
+    /// Returns whether loading the rows again, once they are needed, is cheaper than applying changes.
+    fn is_outweighed_by(&self, changes: &[Arc<Change>]) -> bool {
+        let rows: u64 = changes.iter().flat_map(|change| &change.parts).map(Part::rows).sum();
+        rows >= BULK_ROWS && rows > self.writer.held_rows() as u64
     }
 
     /// Builds the indexes that readers have asked for, and applies changes.
