@@ -163,6 +163,17 @@ impl Timeline {
         self.with(url, |relation| relation.snapshot(Timestamp::MAX))?.ok_or_else(|| dropped(url))
     }
 
+    /// Like [`latest`](Self::latest), but returns only the definition and the files. That takes constant time.
+    ///
+    /// # Errors
+    /// `Invalid` if it has been dropped.
+    pub fn latest_files(&self, url: &str) -> Result<(Arc<Definition>, Arc<Files>)> {
+        let stored = self.with(url, |relation| {
+            Some((Arc::clone(&relation.stored.definition), Arc::clone(relation.files()?)))
+        });
+        stored?.ok_or_else(|| dropped(url))
+    }
+
     /// Commits the changes of a statement, and returns their timestamp. `guard` must include the
     /// table's [locks](Self::lock). It is dropped after the commit, even if this future is dropped
     /// before.

@@ -173,7 +173,7 @@ pub fn stored_bytes(snapshot: &Snapshot) -> u64 {
 }
 
 /// Returns whether parts are in memory, and have few rows.
-fn are_tiny<'a>(parts: impl Iterator<Item = &'a Part>) -> bool {
+pub fn are_tiny<'a>(parts: impl Iterator<Item = &'a Part>) -> bool {
     let size = |part: &Part| match part {
         Part::Rows(batch) => batch.num_rows(),
         Part::File(_) => TINY_ROWS + 1,

@@ -251,11 +251,11 @@ impl Relation {
     /// Returns its rows with the changes up to a timestamp.
     pub(crate) fn snapshot(&self, at: Timestamp) -> Option<Snapshot> {
         let (from, files) = self.bases.iter().rfind(|(from, _)| *from <= at)?;
-        let changed = self.stored.between(*from, at).last().map_or(*from, |change| change.at);
-        Some(Snapshot {
-            changed: if at >= self.stored.changed { self.stored.changed } else { changed },
-            ..self.snapshot_with(Arc::clone(files), at)
-        })
+        let mut snapshot = self.snapshot_with(Arc::clone(files), at);
+        if at < self.stored.changed {
+            snapshot.changed = self.stored.between(*from, at).last().map_or(*from, |last| last.at);
+        }
+        Some(snapshot)
     }
 
     /// Returns the rows of these files, with the changes up to a timestamp that they lack.

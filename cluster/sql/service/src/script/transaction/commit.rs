@@ -12,7 +12,9 @@ use rainstorm_core::time::Zone;
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{PipelineStep, Step, ViewAction};
 use rainstorm_relation::PartWriter;
-use rainstorm_timeline::{Access, Definition, WithCatalog, Write, WriteMark, WrittenRows};
+use rainstorm_timeline::{
+    Access, Definition, WithCatalog, Write, WriteMark, WrittenRows, are_tiny,
+};
 
 use super::definitions::{altered_tables, conflict_error};
 use super::state::{Changes, TableChanges, Transaction};
@@ -109,7 +111,7 @@ fn tables_to_lock(
 ) -> Vec<(Arc<Definition>, Access)> {
     let lock_of = |(url, own): (&String, &mut TableChanges)| {
         // Another session may have added columns.
-        let latest = transaction.timeline.latest(url).ok().map(|rows| rows.relation);
+        let latest = transaction.timeline.latest_files(url).ok().map(|(table, _)| table);
         let altered = transaction.definition_of(url).filter(|new| Some(new) != latest.as_ref());
         // No other statement has changed the locked rows, so commits need not exclude each other.
         let access = if altered.is_some() { Access::Alter } else { Access::Insert };
@@ -125,7 +127,7 @@ async fn stored(scripts: &Scripts, changes: TableChanges) -> Result<Write, Stop>
     if is_update {
         scripts.check_not_followed(&table).boxed().await?;
     }
-    let context = scripts.node.connectors.clone();
+    let (context, is_tiny) = (scripts.node.connectors.clone(), are_tiny(parts.iter()));
     let mut writer = PartWriter::new(&table, &context);
     let store = async move {
         for part in parts {
@@ -137,7 +139,8 @@ async fn stored(scripts: &Scripts, changes: TableChanges) -> Result<Write, Stop>
         }
         Ok(writer.finish().await?)
     };
-    Ok(Write { parts: offload(store).await?, is_update, notes: Vec::new() })
+    let parts = if is_tiny { store.boxed().await } else { offload(store).await }?;
+    Ok(Write { parts, is_update, notes: Vec::new() })
 }
 
 /// Merges the definitions of a transaction into the catalog, and returns the steps that are left to run.
@@ -292,7 +295,7 @@ fn check_foreign_commits(
     own: &TableChanges,
     written: &[(WrittenRows, WriteMark)],
 ) -> Result<(), Stop> {
-    if transaction.timeline.latest(own.table.url())?.files.foreign == own.foreign {
+    if transaction.timeline.latest_files(own.table.url())?.1.foreign == own.foreign {
         return Ok(());
     }
     let conflicts = |(rows, locked): &(WrittenRows, WriteMark)| {

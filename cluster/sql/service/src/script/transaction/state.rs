@@ -230,7 +230,7 @@ impl Transaction {
         bytes_max: usize,
     ) -> Result<(), Stop> {
         let (url, mut state) = (plan.table.url(), lock(&self.state));
-        let foreign = self.timeline.latest(url)?.files.foreign;
+        let foreign = self.timeline.latest_files(url)?.1.foreign;
         for part in write.parts {
             let own = state.changes.entry(url.to_owned()).or_insert_with(|| TableChanges {
                 table: Arc::clone(&plan.table),
