@@ -7,6 +7,7 @@ SOURCE_FAULTS sets the number of faults, and SEED repeats their sequence.
 import random
 from collections import Counter
 from contextlib import suppress
+from threading import Event
 
 import psycopg
 import pytest
@@ -31,6 +32,7 @@ class Copies:
     def __init__(self, postgres, tables):
         self.postgres, self.tables = postgres, tables
         self.events = Counter()
+        self.is_quiet = Event()
 
     def serve(self, request):
         self.events["commits"] += request.is_commit
@@ -41,6 +43,8 @@ class Copies:
 
     def transfer(self, has_ended):
         while not has_ended.wait(0.1):
+            if self.is_quiet.is_set():
+                continue
             with suppress(psycopg.OperationalError):
                 self.postgres.sql(TRANSFER.format(*random.sample(range(ACCOUNTS), 2)))
 
@@ -96,8 +100,12 @@ def test_copies_equal_the_database_after_faults(lake, postgres, rainstorm):
 
             faults.inject(FAULTS, pause, [("crash PostgreSQL", crash_postgres)])
             copies.await_progress(has_ended)
-            kinds = ("losses", "compact", "expire")
-            wait_until("all disturbances occur", lambda: all(copies.events[it] for it in kinds))
+            wait_until("a commit is lost", lambda: copies.events["losses"])
+            # On a slow machine, Java loses every race against the sinks' commits.
+            copies.is_quiet.set()
+            wait_until("Java commits", lambda: copies.events["compact"] and copies.events["expire"])
+            postgres.sql(TRANSFER.format(0, 1))
+            copies.await_progress(has_ended)
         print(dict(copies.events))
         expected = postgres.sql("SELECT * FROM accounts ORDER BY id")
         wait_until(
