@@ -1,22 +1,25 @@
-"""Small statements and bulk writes on one master and one worker, beside PostgreSQL.
+"""Small statements on one master and one worker, beside PostgreSQL.
 
 PostgreSQL has synchronous commits and the same indexes.
 """
 
+import itertools
 import re
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
 
-import psycopg
-from database import Database
-from postgres import postgres_server, tool
+import duckdb
+from database import Connection, Database
+from postgres import Postgres, postgres_server, tool
 
+from ..engines.duckdb import SETTINGS
 from ..engines.rainstorm import Runner
 from ..options import Options
-from ..process import Usage
+from ..process import Usage, cpu_seconds
 from ..results import Figure
+from . import large_tables
 from .pairs import in_turns, time_ratio
 from .pgbench import CLIENTS, pgbench, run
 
@@ -41,8 +44,10 @@ QUERIES = {
     "a range of ten keys": "SELECT aid FROM pgbench_accounts WHERE aid BETWEEN :n AND :n + 9",
     "the last ten keys": "SELECT aid, abalance FROM pgbench_accounts ORDER BY aid DESC LIMIT 10",
 }
-ITEMS = """DROP TABLE IF EXISTS items;
-CREATE TABLE items (id bigint PRIMARY KEY, product int, price numeric(12, 2), note text)"""
+# An alias is part of a statement's shape, so each of these is planned.
+NEW_SHAPE = """SELECT b.bid AS branch_{number}, count(*) FROM pgbench_tellers t
+    JOIN pgbench_branches b USING (bid) WHERE t.tid < 50 GROUP BY 1 ORDER BY 1"""
+SHAPES = 200
 
 
 def thousand_queries(options: Options, server: str, query: str) -> Usage:
@@ -56,48 +61,46 @@ def thousand_transactions(options: Options, server: str) -> Usage:
     return Usage(1000 / float(re.findall(r"tps = ([\d.]+)", printed)[0]), 0, 0)
 
 
-def timed(work: Callable[[], object]) -> Usage:
-    start = time.monotonic()
-    work()
-    return Usage(time.monotonic() - start, 0, 0)
+def new_shapes(options: Options, database: Database, tables: str) -> Figure:
+    numbers, pids = itertools.count(), [node.pid for node in database.rainstorm.nodes.values()]
+
+    def cpu_of(connection: Connection, cpu: Callable[[], float]) -> Usage:
+        before = cpu()
+        for number in itertools.islice(numbers, SHAPES):
+            connection.execute(NEW_SHAPE.format(number=number)).fetchall()
+        return Usage(cpu() - before, 0, 0)
+
+    with database.connect() as ours, duckdb.connect() as theirs:
+        theirs.execute(SETTINGS + tables.replace(") n", ") AS numbers(n)").replace(" / ", " // "))
+        own = partial(cpu_of, ours, partial(cpu_seconds, pids))
+        jobs = own, partial(cpu_of, theirs, time.process_time)
+        return in_turns(options, "a new shape: CPU time over DuckDB's", SHAPES, jobs, time_ratio)
 
 
-def load(server: str, lines: bytes) -> Usage:
-    def copy() -> None:
-        connection = psycopg.connect(server, autocommit=True)
-        with connection, connection.cursor().copy("COPY items FROM STDIN") as rows:
-            rows.write(lines)
+def figures(options: Options, database: Database, postgres: Postgres) -> Iterator[Figure]:
+    servers = database.address(), postgres.address
 
-    run(server, ITEMS)
-    return timed(copy)
-
-
-def update(server: str) -> Usage:
-    return timed(partial(run, server, "UPDATE items SET product = product + 1"))
-
-
-def figures(options: Options, servers: tuple[str, str]) -> Iterator[Figure]:
     def on_both(job: Callable[[str], Usage]) -> tuple[Callable[[], Usage], Callable[[], Usage]]:
         return partial(job, servers[0]), partial(job, servers[1])
 
     rows = options.size_of("statements")
     branches = max(1, rows // ACCOUNTS_PER_BRANCH)
+    tables = TABLES.format(branches=branches, per_branch=ACCOUNTS_PER_BRANCH)
     for server in servers:
-        run(server, TABLES.format(branches=branches, per_branch=ACCOUNTS_PER_BRANCH))
+        run(server, tables)
     run(servers[1], "VACUUM ANALYZE")
     for case, query in QUERIES.items():
         jobs = on_both(partial(thousand_queries, options, query=query))
         yield in_turns(options, f"{case}: rate", 1000, jobs, as_rates=True)
+    yield new_shapes(options, database, tables)
     jobs = on_both(partial(thousand_transactions, options))
     yield in_turns(options, "pgbench's transaction, 8 clients: rate", 1000, jobs, as_rates=True)
-    lines = (f"{n}\t{n * 7919 % 10000}\t{n % 1000}.25\tnote {n * 104729:x}\n" for n in range(rows))
-    jobs = on_both(partial(load, lines="".join(lines).encode()))
-    yield in_turns(options, "COPY into a table with a key: time", rows, jobs, time_ratio)
-    yield in_turns(options, "UPDATE of all rows: time", rows, on_both(update), time_ratio)
 
 
 def measure(runner: Runner) -> Iterator[Figure]:
     server = postgres_server("shared_buffers=512MB", "synchronous_commit=on", version=15)
     with runner.cluster() as rainstorm, server as postgres:
         rainstorm.environment["RAINSTORM_PG_DIALECT"] = "postgres"
-        yield from figures(runner.options, (Database(rainstorm).address(), postgres.address))
+        database = Database(rainstorm)
+        yield from figures(runner.options, database, postgres)
+        yield from large_tables.figures(runner.options, database, postgres)
