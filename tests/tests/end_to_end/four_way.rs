@@ -11,7 +11,7 @@ use rainstorm_testing::{Cluster, ended, pause};
 use super::before_end::expect_shown;
 use super::client::Client;
 use super::oracle;
-use super::program::{expect_equal, program, repository, trial};
+use super::program::{expect_equal, program, repository, trial, variants};
 
 const EVENTS: u64 = 60_000;
 /// Queries whose results are compared row by row.
@@ -36,25 +36,30 @@ const EVENTS_OF_WINDOWS: u64 = 315_000;
 const SHUFFLED: &str = "30000";
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let agree = QUERIES.map(|query| {
-        trial(format!("four_way::{query}_agrees_with_batch"), move || agrees_with_batch(query))
-    });
-    let restored = QUERIES.map(|query| {
-        trial(format!("four_way::{query}_survives_a_restart"), move || survives_a_restart(query))
-    });
-    let open = BEFORE_THE_END.map(|query| {
-        trial(format!("four_way::{query}_emits_before_the_end"), move || async move {
+    let queries = QUERIES.into_iter().enumerate();
+    let queries = queries.flat_map(|(case, query)| variants(case, trials_of(query)));
+    let files = trial("four_way::q10_writes_the_files_of_batch", q10_writes_the_files_of_batch);
+    queries.chain([files]).collect()
+}
+
+fn trials_of(query: &'static str) -> Vec<Trial> {
+    let mut trials = vec![
+        trial(format!("four_way::{query}_agrees_with_batch"), move || agrees_with_batch(query)),
+        trial(format!("four_way::{query}_survives_a_restart"), move || survives_a_restart(query)),
+    ];
+    if BEFORE_THE_END.contains(&query) {
+        trials.push(trial(format!("four_way::{query}_emits_before_the_end"), move || async move {
             before_the_end(query, EVENTS, &oracle::batch_rows(query, EVENTS).await?).await
-        })
-    });
-    let windows = WINDOWS.map(|(query, end)| {
-        trial(format!("four_way::{query}_emits_windows_before_the_end"), move || async move {
+        }));
+    }
+    if let Some((_, end)) = WINDOWS.into_iter().find(|(name, _)| *name == query) {
+        let name = format!("four_way::{query}_emits_windows_before_the_end");
+        trials.push(trial(name, move || async move {
             let due = oracle::due_rows(query, end, EVENTS_OF_WINDOWS).await?;
             before_the_end(query, EVENTS_OF_WINDOWS, &due).await
-        })
-    });
-    let files = trial("four_way::q10_writes_the_files_of_batch", q10_writes_the_files_of_batch);
-    agree.into_iter().chain(restored).chain(open).chain(windows).chain([files]).collect()
+        }));
+    }
+    trials
 }
 
 fn example(name: &str) -> String {

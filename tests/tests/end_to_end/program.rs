@@ -31,6 +31,15 @@ where
     })
 }
 
+/// Returns the variants of the case with this number. If `RAINSTORM_VARIANT` has a number, all but one are
+/// marked as ignored. Consecutive cases then run in different variants.
+pub(crate) fn variants(case: usize, trials: Vec<Trial>) -> Vec<Trial> {
+    let Ok(variable) = std::env::var("RAINSTORM_VARIANT") else { return trials };
+    let chosen = (variable.parse::<usize>().expect("a whole number") + case) % trials.len();
+    let mark = |(number, trial): (usize, Trial)| trial.with_ignored_flag(number != chosen);
+    trials.into_iter().enumerate().map(mark).collect()
+}
+
 /// Fails a test unless two texts are equal, and shows both.
 pub(crate) fn expect_equal(found: &str, expected: &str) -> Result<(), Failed> {
     if found == expected {

@@ -16,7 +16,7 @@ use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 
 use super::before_end::expect_shown;
 use super::client::Client;
-use super::program::{program, trial};
+use super::program::{program, trial, variants};
 
 /// What says in a query which of its rows are due before its input ends.
 const DUE: &str = "-- before the end: ";
@@ -41,12 +41,15 @@ pub(crate) fn trials() -> Vec<Trial> {
         .map(|entry| entry.expect("an entry of a folder").path())
         .collect::<Vec<_>>();
     files.sort();
-    let runs = files.into_iter().flat_map(|file| ["1", "3"].map(|tasks| (file.clone(), tasks)));
-    runs.map(|(file, tasks)| {
-        let name = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default().to_owned();
-        trial(format!("sql::{name}::parallelism_{tasks}"), move || check(file, tasks))
-    })
-    .collect()
+    let runs = files.into_iter().enumerate().flat_map(|(case, file)| {
+        let name = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+        let run = |tasks| {
+            let file = file.clone();
+            trial(format!("sql::{name}::parallelism_{tasks}"), move || check(file, tasks))
+        };
+        variants(case, vec![run("1"), run("3")])
+    });
+    runs.collect()
 }
 
 async fn check(file: PathBuf, parallelism: &'static str) -> Result<(), Failed> {
