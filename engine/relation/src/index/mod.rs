@@ -34,7 +34,7 @@ use rainstorm_core::{Error, Result};
 use self::build::Build;
 use self::cache::{Cache, CacheKey};
 pub use self::key::{KeyRange, encode};
-use self::layout::{Kind, Layout, name_of};
+use self::layout::{Kind, Layout, Name, name_of};
 use self::merge::Runs;
 pub use self::reader::IndexReader;
 use crate::Snapshot;
@@ -235,6 +235,10 @@ impl Indexes {
         let listed = store.list(Some(&directory)).map_ok(|file| file.location);
         let mut paths: Vec<_> = listed.try_collect().await.map_err(sweep_failed)?;
         paths.retain(|path| !path.filename().is_some_and(&is_kept));
+        // Otherwise an index that is created again would seem to have its runs.
+        for key in paths.iter().filter_map(key_of) {
+            self.cache.remove(&key);
+        }
         let mut deleted = store.delete_stream(stream::iter(paths).map(Ok).boxed());
         while let Some(deleted) = deleted.next().await {
             match deleted {
@@ -261,6 +265,15 @@ impl Indexes {
         let (store, directory) = self.directory_of(relation.url())?;
         Ok((store, directory.join(format!("{file:032x}-{layout:032x}.run"))))
     }
+}
+
+/// Returns the key of the run that is stored at a path.
+fn key_of(path: &Path) -> Option<CacheKey> {
+    let (file, layout) = path.filename()?.strip_suffix(".run")?.split_once('-')?;
+    Some(CacheKey::File(
+        Name::from_str_radix(layout, 16).ok()?,
+        Name::from_str_radix(file, 16).ok()?,
+    ))
 }
 
 fn list_failed(error: object_store::Error) -> Error {

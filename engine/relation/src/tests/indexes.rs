@@ -116,6 +116,8 @@ async fn a_sweep_deletes_the_runs_of_dropped_indexes_and_of_removed_files() {
     assert_eq!(runs_of(&relation).await.1.len(), 3);
     indexes.sweep(&snapshot, Some(&[vec![2]])).await.unwrap();
     assert_eq!(runs_of(&relation).await.1.len(), 2);
+    indexes.build(&snapshot, &[1]).await.unwrap();
+    assert_eq!(runs_of(&relation).await.1.len(), 3, "a dropped index can be built again");
     relation.execute(Maintenance::Truncate).await;
     indexes.sweep(&relation.snapshot().await, None).await.unwrap();
     assert_eq!(runs_of(&relation).await.1.len(), 0);
