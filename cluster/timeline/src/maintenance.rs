@@ -10,6 +10,7 @@ use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_relation::{Change, Part, PartWriter, StoredTable};
 use tokio::task::JoinSet;
 
@@ -32,7 +33,7 @@ const MERGE_BYTES: u64 = 4 << 20;
 const FLUSH_FILES: usize = 16;
 const FLUSH_BYTES: u64 = 32 << 20;
 /// The same once all relations together have this many bytes of changes in memory.
-const MEMORY_BYTES: u64 = 64 << 20;
+const MEMORY_BYTES: usize = 64 << 20;
 /// The changes of a table are also written once it has been quiet or unwritten for this long.
 const QUIET: Duration = Duration::from_secs(2);
 const AGE: Duration = Duration::from_secs(30);
@@ -331,7 +332,7 @@ fn plan(
             None => {}
         }
     }
-    if in_memory.iter().map(|(bytes, _)| bytes).sum::<u64>() > MEMORY_BYTES {
+    if in_memory.iter().map(|(bytes, _)| bytes).sum::<u64>() > buffer_bytes(MEMORY_BYTES) as u64 {
         plan.work.extend(in_memory.into_iter().max_by_key(|(bytes, _)| *bytes).map(|(_, it)| it));
         plan.is_waiting = true;
     }

@@ -10,6 +10,7 @@ use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowWriter, add_encoded_arrow_schema_to_metadata};
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::{Error, Result};
 
 use super::csv::first_row::FirstRowGuard;
@@ -24,7 +25,7 @@ const GROUP_ROWS: usize = 96 << 10;
 /// The maximum size of a row group, which limits groups of wide rows.
 const GROUP_BYTES: usize = 32 << 20;
 /// The size at which a column gives up its dictionary. A larger one costs more time than compressing the
-/// values does, and rarely makes the file smaller.
+/// values does.
 const DICTIONARY_BYTES: usize = 128 << 10;
 /// The number of rows in a page of a sorted file. A lookup by key decodes one page of each column.
 const SORTED_PAGE_ROWS: usize = 4 << 10;
@@ -215,10 +216,17 @@ pub fn parquet_properties() -> WriterPropertiesBuilder {
         .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
         .set_dictionary_page_size_limit(DICTIONARY_BYTES)
         .set_max_row_group_row_count(Some(GROUP_ROWS))
-        .set_max_row_group_bytes(Some(GROUP_BYTES))
+        .set_max_row_group_bytes(Some(buffer_bytes(GROUP_BYTES)))
 }
 
 fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Kind> {
+    Ok(Kind::Parquet(Box::new(parquet_writer(schema, properties)?)))
+}
+
+pub(crate) fn parquet_writer(
+    schema: &SchemaRef,
+    properties: WriterPropertiesBuilder,
+) -> Result<ArrowWriter<Vec<u8>>> {
     let schema = stored_schema(schema);
     let mut properties = properties.build();
     let fields: Fields = schema.fields().iter().map(without_views).collect();
@@ -226,8 +234,8 @@ fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Ki
     add_encoded_arrow_schema_to_metadata(&in_footer, &mut properties);
     let options =
         ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
-    let writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options);
-    Ok(Kind::Parquet(Box::new(writer.map_err(|error| failed(error.into()))?)))
+    ArrowWriter::try_new_with_options(Vec::new(), schema, options)
+        .map_err(|error| failed(error.into()))
 }
 
 /// Returns a field as a Parquet footer declares it. Other tools decode the declared types, and

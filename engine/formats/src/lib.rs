@@ -58,6 +58,8 @@ pub use self::parquet::columns::{adapt, adapt_fields, is_fine_time};
 pub use self::parquet::fetch::ParquetBytes;
 pub use self::parquet::predicate::{Predicate, is_comparison};
 pub use self::parquet::reader::{ParquetFile, ParquetRows};
+#[doc(hidden)]
+pub use self::parquet::widen::WidenedCopy;
 pub use compression::Compression;
 pub use compression::{Compressor, Decompressor};
 pub use decoder::{Decoded, Malformed, RowDecoder, RowOrigins, without_line_break};

@@ -13,7 +13,7 @@ use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::ObjectMeta;
+use object_store::{ObjectMeta, ObjectStore};
 use rainstorm_base::format::Format;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
@@ -154,16 +154,26 @@ impl ChangeFile {
         union(columns, &Schema::new(vec![Field::new(WEIGHT, DataType::Int8, false)]))
     }
 
+    /// Returns its store, and its place there.
+    pub(super) fn locate(
+        &self,
+        context: &ConnectorContext,
+    ) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)> {
+        let (store, location) = context.storage.resolve(&self.url)?;
+        let last_modified = chrono::DateTime::UNIX_EPOCH;
+        Ok((
+            store,
+            ObjectMeta { location, last_modified, size: self.bytes, e_tag: None, version: None },
+        ))
+    }
+
     async fn open(
         self,
         columns: SchemaRef,
         filter: Option<Filter>,
         context: ConnectorContext,
     ) -> Result<Batches> {
-        let (store, location) = context.storage.resolve(&self.url)?;
-        let last_modified = chrono::DateTime::UNIX_EPOCH;
-        let meta =
-            ObjectMeta { location, last_modified, size: self.bytes, e_tag: None, version: None };
+        let (store, meta) = self.locate(&context)?;
         let wanted =
             if self.has_retractions { Self::with_weights(&columns) } else { Arc::clone(&columns) };
         let predicate = filter.as_ref().map(|it| Predicate::new(Arc::clone(&it.expr), &it.columns));

@@ -23,6 +23,7 @@ use futures::future::OptionFuture;
 use rainstorm_base::data_directory::{DataDirectory, Identity};
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::Error;
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_http::{HttpConfig, HttpServer};
 use rainstorm_membership::{Contact, Gossip, MembershipRef, find_cluster};
 use rainstorm_net::dial::Caller;
@@ -155,7 +156,9 @@ impl Node {
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = route_to_leader(Arc::clone(&members), &caller, &first)?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
-        let files = fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };
+        let mut files =
+            fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };
+        files.cache_bytes = buffer_bytes(files.cache_bytes);
         let (files, chunks, repair_task) = open_files(stored, files, &leader).await?;
         let context = Context {
             name,

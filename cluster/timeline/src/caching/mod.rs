@@ -39,6 +39,8 @@ use crate::timeline::{Timeline, on_thread};
 const AWAITED_BYTES: u64 = 16 << 20;
 /// Work on up to this many rows stays on the calling thread.
 const TINY_ROWS: usize = 256;
+/// A larger row counts as several.
+const TINY_ROW_BYTES: usize = 2 << 10;
 
 /// Whether a reader waits while a relation is loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +85,8 @@ impl Timeline {
         if !self.has_rows_of(snapshot, relation) {
             return None;
         }
-        if relation.key.is_empty() && !overlay::uncommitted(snapshot).is_empty() {
+        let uncommitted = overlay::uncommitted(snapshot);
+        if relation.key.is_empty() && !uncommitted.is_empty() || !overlay::fits(uncommitted) {
             return None;
         }
         // Without a key, a scan of the files is nearly as fast.
@@ -175,7 +178,7 @@ pub fn stored_bytes(snapshot: &Snapshot) -> u64 {
 /// Returns whether parts are in memory, and have few rows.
 pub fn are_tiny<'a>(parts: impl Iterator<Item = &'a Part>) -> bool {
     let size = |part: &Part| match part {
-        Part::Rows(batch) => batch.num_rows(),
+        Part::Rows(batch) => batch.num_rows().max(batch.memory_bytes() / TINY_ROW_BYTES),
         Part::File(_) => TINY_ROWS + 1,
     };
     parts.map(size).sum::<usize>() <= TINY_ROWS

@@ -6,12 +6,17 @@ use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use futures::TryStreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_relation::{Change, Part, Snapshot};
 
 use super::keys::{last_of_each_key, weights_of};
 use crate::keyed::KeySet;
 use crate::keyed::values::select;
 use crate::timeline::Timeline;
+
+/// The most bytes of such files, and what each of their rows adds to that, because they are compressed.
+const FILES_BYTES_MAX: usize = 32 << 20;
+const FILE_ROW_BYTES: u64 = 256;
 
 /// Returns a snapshot that also has uncommitted changes. These must be in the order in which they
 /// were made, with the retraction of each replaced row before its successor.
@@ -25,6 +30,15 @@ pub fn with_uncommitted(mut snapshot: Snapshot, parts: Vec<Part>) -> Snapshot {
 pub(super) fn uncommitted(snapshot: &Snapshot) -> &[Part] {
     let last = snapshot.changes.last().filter(|change| change.at == Timestamp::MAX);
     last.map_or(&[], |change| &change.parts)
+}
+
+/// Returns whether the files among uncommitted changes are so small that an overlay may hold their rows.
+pub(super) fn fits(parts: &[Part]) -> bool {
+    let size = |part: &Part| match part {
+        Part::File(file) => file.bytes + file.rows * FILE_ROW_BYTES,
+        Part::Rows(_) => 0,
+    };
+    parts.iter().map(size).sum::<u64>() <= buffer_bytes(FILES_BYTES_MAX) as u64
 }
 
 /// The result of uncommitted changes.

@@ -17,6 +17,8 @@ use self::generated::WideResults;
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
 #[doc(hidden)]
+pub use self::process::buffer_bytes;
+#[doc(hidden)]
 pub use self::spiller::Spiller;
 use self::spiller::Spillers;
 use crate::sync::lock;

@@ -9,6 +9,19 @@ use super::{Spillers, default_process_limit};
 
 /// Jobs below their fair share may exceed the limit by this fraction of it.
 const GRACE_DIVISOR: usize = 8;
+/// The limit from which on buffers have their full sizes, and that below which they shrink no further.
+const FULL_BUFFERS_BYTES: usize = 1 << 30;
+const SMALL_BUFFERS_BYTES: usize = 256 << 20;
+
+/// Returns the size of a buffer that no budget counts, such as that of a sort or an upload. Many are in use
+/// at once, so they shrink with the memory limit, down to a quarter of `full_bytes`.
+#[doc(hidden)]
+#[must_use]
+pub fn buffer_bytes(full_bytes: usize) -> usize {
+    let limit =
+        ProcessBudget::global().limit_bytes().clamp(SMALL_BUFFERS_BYTES, FULL_BUFFERS_BYTES);
+    (full_bytes as u64 * limit as u64 / FULL_BUFFERS_BYTES as u64) as usize
+}
 
 /// Counts the bytes that all jobs of a process hold.
 #[derive(Debug)]

@@ -8,3 +8,4 @@ pub(crate) mod predicate;
 mod pruning;
 pub(crate) mod reader;
 mod scan;
+pub(crate) mod widen;

@@ -209,6 +209,10 @@ impl Origin {
         let is_inline = change.parts.iter().all(|part| matches!(part, Part::Rows(_)));
         let (origin, change) = (self.clone(), Arc::clone(change));
         let build = async move {
+            // Files may be much smaller than their rows, and the sum of large ones takes long.
+            if !is_inline && !origin.fits(&change.parts, bytes_max).await? {
+                return Err(not_ready(&origin.relation));
+            }
             let mut lines =
                 net(change.parts.clone(), &origin.layout.schema, &origin.indexes.context);
             let section = Section::read(&mut lines, bytes_max).await?;
@@ -218,6 +222,21 @@ impl Origin {
             origin.in_memory(section, Some(&change))
         };
         if is_inline && rows <= TINY_ROWS { build.await } else { self.once(build.boxed())?.await }
+    }
+
+    /// Returns whether the entries of parts have at most this size. It reads no more than that.
+    async fn fits(&self, parts: &[Part], bytes_max: usize) -> Result<bool> {
+        let mut bytes = 0;
+        for part in parts {
+            let mut batches = part.read(&self.layout.schema, &self.indexes.context);
+            while let Some(batch) = batches.try_next().await? {
+                bytes += row_bytes(batch.rows());
+                if bytes > bytes_max {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
     }
 
     fn in_memory(&self, section: Section, change: Option<&Arc<Change>>) -> Result<Run> {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::memory::buffer_bytes;
 
 use self::encoder::RowEncoder;
 use self::filter::Selector;
@@ -33,11 +34,12 @@ pub struct Limits {
 }
 
 impl Limits {
-    const DEFAULT: Self =
-        Self { inline_bytes: 256 << 10, buffer_bytes: 8 << 20, matching_bytes: 32 << 20 };
-
     pub(super) fn of(context: &ConnectorContext) -> Self {
-        context.storage.extension().copied().unwrap_or(Self::DEFAULT)
+        context.storage.extension().copied().unwrap_or_else(|| Self {
+            inline_bytes: 256 << 10,
+            buffer_bytes: buffer_bytes(8 << 20),
+            matching_bytes: buffer_bytes(32 << 20),
+        })
     }
 }
 

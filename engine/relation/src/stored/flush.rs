@@ -16,14 +16,18 @@ use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_filesystem::FilesystemSink;
 use rainstorm_table::commit::flush::Flush;
 use rainstorm_table::commit::log::CommitLog;
-use rainstorm_table::commit::record::{FLUSH_JOB, Place, TableFile};
+use rainstorm_table::commit::record::{FLUSH_JOB, Place, SORTED_FLUSH, TableFile};
 use rainstorm_table::commit::snapshot::Snapshot as LogSnapshot;
 use rainstorm_table::table_root::TableRoot;
-use rainstorm_table::write::writer::{Names, Prepared, STAGED_EXTENSION, Staged, join};
+use rainstorm_table::write::writer::{
+    Names, Prepared, STAGED_EXTENSION, Staged, TableWriter, join,
+};
 
 use super::file_table::is_parquet;
 use super::files::Files;
+use crate::index::encode;
 use crate::part::{ChangeFile, FOLDER, Part};
+use crate::rows::Limits;
 use crate::rows::columns::{failed, nullable, weights};
 use crate::rows::input::{Batches, Input};
 use crate::scan::{Scan, ScanSpec};
@@ -31,6 +35,8 @@ use crate::snapshot::Snapshot;
 
 /// How many times a flush starts again because a compaction has replaced a file that it rewrites.
 const ATTEMPTS_MAX: usize = 10;
+/// A file of changes becomes a file of its own if it has this share of a writer's buffer. Smaller ones are joined.
+const COPIED_DIVISOR: usize = 8;
 
 /// See [`StoredTable::store`](super::StoredTable::store).
 pub(super) async fn flush(snapshot: &Snapshot, context: &ConnectorContext) -> Result<()> {
@@ -102,10 +108,8 @@ impl Staging<'_> {
         let columns = nullable(&relation.schema);
         let scan = Scan::new(&ScanSpec::of_columns(relation, &columns), &rows, context)?;
         if !relation.key.is_empty() {
-            let lines = nullable(&relation.sink_spec().schema);
-            let upserts = Input::read_all(scan.last_lines().await?, &columns);
-            let upserts = upserts.map(move |batch| with_kinds(&batch?, &lines)).boxed();
-            return self.write(upserts, None).await;
+            let is_first = log.entries().is_empty();
+            return Box::pin(self.stage_upserts(&scan, relation, is_first, context)).await;
         }
         let (of_files, of_parts) = scan.plan().await?.steps.split_at(rows.files.list.len());
         for (entry, step) in log.entries().into_iter().zip(of_files) {
@@ -131,6 +135,43 @@ impl Staging<'_> {
         self.write(Input::read_all(encoded, &columns), None).await
     }
 
+    /// Stages one line for each changed key. A large file of new rows is copied without being decoded.
+    async fn stage_upserts(
+        &mut self,
+        scan: &Scan,
+        relation: &Definition,
+        is_first: bool,
+        context: &ConnectorContext,
+    ) -> Result<()> {
+        let copied_bytes_min = (Limits::of(context).buffer_bytes / COPIED_DIVISOR) as u64;
+        let is_large = |file: &ChangeFile| file.bytes >= copied_bytes_min && !file.has_retractions;
+        let is_bulk =
+            scan.parts.iter().any(|part| matches!(part, Part::File(file) if is_large(file)));
+        let (mut encoded, insertions) =
+            if is_first && is_bulk && have_ascending_keys(&scan.parts, relation, context).await? {
+                self.name.push_str(SORTED_FLUSH);
+                (Vec::new(), scan.parts.iter().map(|part| part.input(None, context)).collect())
+            } else {
+                let mut deletions = scan.last_lines().await?;
+                let insertions = deletions.split_off(scan.parts.len());
+                (deletions, insertions)
+            };
+        let is_plain = is_parquet(&relation.options) && relation.partition_by.is_empty();
+        for (part, rows) in scan.parts.iter().zip(insertions) {
+            match part {
+                Part::File(file)
+                    if is_plain
+                        && is_large(file)
+                        && !rows.is_masked
+                        && self.copy_insertions(file, context).await? => {}
+                _ => encoded.push(rows),
+            }
+        }
+        let lines = nullable(&relation.sink_spec().schema);
+        let upserts = Input::read_all(encoded, &nullable(&relation.schema));
+        self.write(upserts.map(move |batch| with_kinds(&batch?, &lines)).boxed(), None).await
+    }
+
     fn next_writer(&mut self) -> String {
         self.writers += 1;
         format!("{}-0-{:04}", self.name, self.writers)
@@ -139,13 +180,32 @@ impl Staging<'_> {
     /// Encodes rows as files of the table.
     async fn write(&mut self, mut batches: Batches, place: Option<Place>) -> Result<()> {
         let Some(first) = batches.try_next().await? else { return Ok(()) };
-        let names = Names { staging: FOLDER.to_owned(), writer: self.next_writer() };
-        let mut writer = Box::new(self.sink.table_writer(self.root.clone(), names).await?);
+        let mut writer = self.table_writer().await?;
         writer.write(first).await?;
         while let Some(batch) = batches.try_next().await? {
             writer.write(batch).await?;
             tokio::task::coop::consume_budget().await;
         }
+        self.add_files(&mut writer, place).await
+    }
+
+    /// Stages the rows of a file of insertions as lines. Returns false if it has other columns than the relation.
+    async fn copy_insertions(
+        &mut self,
+        file: &ChangeFile,
+        context: &ConnectorContext,
+    ) -> Result<bool> {
+        let mut writer = self.table_writer().await?;
+        let is_copied = Box::pin(writer.copy_insertions(file.locate(context)?.1)).await?;
+        self.add_files(&mut writer, None).await.map(|()| is_copied)
+    }
+
+    async fn table_writer(&mut self) -> Result<Box<TableWriter>> {
+        let names = Names { staging: FOLDER.to_owned(), writer: self.next_writer() };
+        self.sink.table_writer(self.root.clone(), names).await.map(Box::new)
+    }
+
+    async fn add_files(&mut self, writer: &mut TableWriter, place: Option<Place>) -> Result<()> {
         for committable in writer.prepare(Epoch(0), None).await? {
             if let Prepared::File(file) = Prepared::parse(&committable)? {
                 self.flush.files.push((file, place));
@@ -181,6 +241,33 @@ impl Staging<'_> {
 /// Returns whether a relation's files and its files of insertions have the same layout.
 pub(super) fn can_copy(relation: &Definition) -> bool {
     is_parquet(&relation.options) && relation.key.is_empty() && relation.partition_by.is_empty()
+}
+
+/// Returns whether parts have only insertions, each with a greater key than the one before.
+async fn have_ascending_keys(
+    parts: &[Part],
+    relation: &Definition,
+    context: &ConnectorContext,
+) -> Result<bool> {
+    let key = nullable(&Arc::new(relation.schema.project(&relation.key).map_err(failed)?));
+    if parts.iter().any(Part::has_retractions)
+        || key.fields().iter().any(|field| field.data_type().is_nested())
+    {
+        return Ok(false);
+    }
+    let mut last: Option<Vec<u8>> = None;
+    for part in parts {
+        let mut batches = part.read(&key, context);
+        while let Some(batch) = batches.try_next().await? {
+            let encoded = encode(batch.rows().columns())?;
+            let keys = || encoded.iter().map(|key| key.data());
+            if !last.as_deref().into_iter().chain(keys()).is_sorted_by(|one, next| one < next) {
+                return Ok(false);
+            }
+            last = keys().next_back().map(<[u8]>::to_vec);
+        }
+    }
+    Ok(true)
 }
 
 /// Turns upserts into lines, which begin with their kind.

@@ -165,3 +165,28 @@ async fn only_old_files_of_changes_that_are_not_kept_are_swept() {
     assert_eq!(relation.names().await.len(), 1);
     assert_eq!(read_parts(&parts[..1], "k INT", &relation.context).await, ["1"]);
 }
+
+#[tokio::test]
+async fn a_load_is_compacted_only_if_its_keys_do_not_ascend() {
+    for is_sorted in [true, false] {
+        let mut relation = Relation::new(KEYED);
+        let limits = Limits { buffer_bytes: 64 << 10, ..TINY };
+        relation.context.storage = relation.context.storage.clone().with_extension(limits);
+        let mut rows: Vec<_> = (0..12_000).map(|k| format!("{k}|a|{}", k % 7)).collect();
+        if !is_sorted {
+            rows.swap(5, 11_000);
+        }
+        relation.change(&rows).await;
+        relation.flush().await;
+        assert_eq!(relation.rows().await, rows);
+        relation.table().maintain().await.unwrap();
+        assert_eq!(relation.snapshot().await.files.is_compacted_by_key(), !is_sorted);
+
+        relation.change(&["-3|a|3", "3|a|9"]).await;
+        relation.flush().await;
+        relation.execute(Maintenance::Compact).await;
+        let compacted = relation.rows().await;
+        assert!(relation.snapshot().await.files.is_compacted_by_key());
+        assert_eq!((compacted.len(), compacted[3].as_str()), (12_000, "3|a|9"));
+    }
+}

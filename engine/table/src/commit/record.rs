@@ -14,6 +14,8 @@ use super::state::LogState;
 pub(crate) const FORMAT: Format = Format::new("commit", 3);
 /// The job and the sink in the author of every flush. The sink of a real job is a number.
 pub const FLUSH_JOB: &str = "timeline";
+/// Marks the names of the files of a flush whose keys ascend, and which is the first of its table.
+pub const SORTED_FLUSH: &str = "-sorted";
 const FLUSH_SINK: &str = "flush";
 
 /// A file of a table.

@@ -59,7 +59,7 @@ impl Limits {
             Policy::Background => entry.level() < LEVEL_MAX && entry.bytes < self.file_bytes / 2,
             Policy::Now => entry.bytes < self.file_bytes,
         };
-        has_room && !entry.is_adopted && !entry.is_compacted_by_key()
+        has_room && !entry.is_adopted && !entry.is_compacted_by_key() && !entry.is_sorted_flush()
     }
 
     /// Groups a sequence of mergeable neighbors. New files can only join the last of a partition.

@@ -3,13 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use arrow::array::ArrayRef;
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use rainstorm_core::batch::Batch;
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
+use rainstorm_formats::WidenedCopy;
 use tokio::io::AsyncWriteExt;
 
 use super::encoder::PartEncoder;
@@ -19,6 +22,8 @@ use crate::commit::record::TableFile;
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;
+/// The most bytes of a file that are being uploaded at once.
+const UPLOADING_BYTES: usize = 64 << 20;
 
 /// A part file that is being written.
 pub struct Part {
@@ -93,6 +98,24 @@ impl Part {
         self.content.send_whole_parts(spool).await
     }
 
+    /// Fills the new file with a copy, and makes it durable. `added` returns the added columns of a number of rows.
+    pub(crate) async fn close_as_copy(
+        self,
+        mut copy: WidenedCopy,
+        mut added: impl FnMut(usize) -> Result<Vec<ArrayRef>>,
+    ) -> Result<Staged> {
+        let Self { staged, name, mut rows, mut content, .. } = self;
+        let spool = Spool::default();
+        while let Some(count) = copy.next_rows() {
+            rows += count as u64;
+            content.push(copy.copy_group(&added(count)?).await?);
+            content.send_whole_parts(&spool).await?;
+        }
+        content.push(copy.finish()?);
+        let bytes = content.close(&spool).await?;
+        Ok(Staged { name: staged, file: TableFile { name, rows: Some(rows), bytes } })
+    }
+
     /// Returns the bytes that stay in memory until the file is closed.
     pub fn footer_bytes(&self) -> usize {
         self.encoder.footer_bytes() + size_of_val(&*self.deferred)
@@ -130,8 +153,10 @@ pub struct Content {
 
 impl Content {
     pub fn new(store: Arc<dyn ObjectStore>, path: Path, display: String) -> Self {
+        let uploads = buffer_bytes(UPLOADING_BYTES) / UPLOAD_BYTES;
         Self {
-            upload: BufWriter::with_capacity(store, path, UPLOAD_BYTES),
+            upload: BufWriter::with_capacity(store, path, UPLOAD_BYTES)
+                .with_max_concurrency(uploads),
             display,
             bytes: 0,
             spooled: Vec::new(),

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -67,6 +67,15 @@ impl Sequence {
         self.last
     }
 
+    /// Takes the numbers of the next rows.
+    pub(super) fn next_numbers(&mut self, count: usize, now_ms: TimestampMs) -> Result<ArrayRef> {
+        let before = self.last.max(now_ms.saturating_mul(1000));
+        let last = before.checked_add(count as i64);
+        self.last =
+            last.ok_or_else(|| Error::Invalid(format!("column '{NAME}' has overflowed")))?;
+        Ok(Arc::new(Int64Array::from_iter_values((before..self.last).map(|number| number + 1))))
+    }
+
     /// Appends the next numbers to rows. The result has `schema`.
     pub fn number(
         &mut self,
@@ -74,12 +83,8 @@ impl Sequence {
         schema: &SchemaRef,
         now_ms: TimestampMs,
     ) -> Result<RecordBatch> {
-        let before = self.last.max(now_ms.saturating_mul(1000));
-        let last = before.checked_add(rows.num_rows() as i64);
-        self.last =
-            last.ok_or_else(|| Error::Invalid(format!("column '{NAME}' has overflowed")))?;
         let mut columns = rows.columns().to_vec();
-        columns.push(Arc::new(Int64Array::from_iter_values((before..self.last).map(|it| it + 1))));
+        columns.push(self.next_numbers(rows.num_rows(), now_ms)?);
         RecordBatch::try_new(Arc::clone(schema), columns)
             .map_err(|error| Error::compute("write rows into a table", error))
     }

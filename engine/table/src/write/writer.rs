@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
+use object_store::ObjectMeta;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::{Batch, RowKind};
 use rainstorm_core::connector::{Committable, ConnectorContext, SinkWriter};
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Error, Result};
-use rainstorm_formats::Compression;
+use rainstorm_formats::{Compression, WidenedCopy};
 use serde_json::{Value, json};
 
 use super::encoder::PartEncoder;
@@ -36,7 +38,7 @@ pub const STAGED_EXTENSION: &str = "staged";
 const FORMAT: Format = Format::new("committable", 1);
 /// The maximum memory that a writer uses for its open files. Above it, half is spilled to local
 /// disk. A lower limit means more spills and smaller row groups.
-const HELD_BYTES_MAX: u64 = 32 << 20;
+const HELD_BYTES_MAX: usize = 32 << 20;
 /// The maximum number of open files that keep their encoders between writes. With more, rows are
 /// buffered first, because an encoder costs more memory and time than the few rows that a batch has
 /// for it.
@@ -158,12 +160,35 @@ impl TableWriter {
             names,
             parts: BTreeMap::new(),
             spool: Spool::default(),
-            held_bytes_max: HELD_BYTES_MAX,
+            held_bytes_max: buffer_bytes(HELD_BYTES_MAX) as u64,
             gathered: Vec::new(),
             gathered_bytes: 0,
             closed: Vec::new(),
             begun: 0,
         })
+    }
+
+    /// Adds the rows of a Parquet file to an upsert table in Parquet without partitions, as insertions, and
+    /// does not decode them. Returns false if the file has other columns than the table's rows.
+    pub async fn copy_insertions(&mut self, file: ObjectMeta) -> Result<bool> {
+        let own = 1..self.schema.fields().len() - usize::from(self.sequence.is_some());
+        let store = Arc::clone(&self.root.store);
+        let Some(copy) = WidenedCopy::open(store, file, &self.schema, own).await? else {
+            return Ok(false);
+        };
+        let (part, now_ms) = (self.begin("")?, self.context.clock.now_ms());
+        let added = |count: usize| {
+            let kinds = std::iter::repeat_n(RowKind::Insert.symbol(), count);
+            let mut columns: Vec<ArrayRef> =
+                vec![Arc::new(StringViewArray::from_iter_values(kinds))];
+            if let Some(sequence) = &mut self.sequence {
+                columns.push(sequence.next_numbers(count, now_ms)?);
+            }
+            Ok(columns)
+        };
+        let staged = part.close_as_copy(copy, added).await?;
+        self.closed.push(staged);
+        Ok(true)
     }
 
     fn is_crowded(&self) -> bool {
@@ -336,7 +361,7 @@ impl SinkWriter for TableWriter {
     }
 
     fn limit_memory(&mut self, bytes: usize) {
-        self.held_bytes_max = HELD_BYTES_MAX.min(bytes as u64);
+        self.held_bytes_max = buffer_bytes(HELD_BYTES_MAX).min(bytes) as u64;
     }
 
     fn memory_bytes(&self) -> usize {

@@ -11,6 +11,7 @@ use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::error::ArrowError;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{ErrorPolicy, Origin, RejectedRow};
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::wording::type_sql;
 
 use super::parse;
@@ -133,6 +134,7 @@ pub(crate) struct RowDecoder {
     columns: Vec<Column>,
     rows: usize,
     bytes: usize,
+    bytes_max: usize,
     policy: ErrorPolicy,
     /// Whether the types are inferred. Nobody has then asked for rounding, or can declare another type.
     is_inferred: bool,
@@ -148,6 +150,7 @@ impl RowDecoder {
             columns,
             rows: 0,
             bytes: 0,
+            bytes_max: buffer_bytes(BATCH_BYTES),
             policy: ErrorPolicy::default(),
             is_inferred: false,
             rejected: Vec::new(),
@@ -259,7 +262,7 @@ impl RowDecoder {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.rows + self.rejected.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES
+        self.rows + self.rejected.len() >= BATCH_ROWS || self.bytes >= self.bytes_max
     }
 
     /// Takes the rows that were rejected.

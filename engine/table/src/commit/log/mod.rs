@@ -15,8 +15,9 @@ use rainstorm_core::{Epoch, Error, Generation, OperatorId, Result};
 pub(crate) use self::end::LogEnd;
 use super::log_files::{create, exists, read, was_packed};
 use super::packs::{self, CommitRange, FOLDER};
+use super::provenance::base_name;
 use super::record::{
-    Author, Change, Commit, Origin, Place, Rewritten, TableFile, folder_of, folders,
+    Author, Change, Commit, Origin, Place, Rewritten, SORTED_FLUSH, TableFile, folder_of, folders,
 };
 use crate::table_root::{TableRoot, is_hidden};
 
@@ -62,6 +63,11 @@ impl<'a> Entry<'a> {
     /// Returns whether a compaction by key wrote it, as a base file or a deletion file.
     pub fn is_compacted_by_key(&self) -> bool {
         self.rewritten.is_some_and(|it| it.folded.is_some())
+    }
+
+    /// Returns whether it is as good as a base file, because a load has written it in the order of its keys.
+    pub fn is_sorted_flush(&self) -> bool {
+        self.author.is_some_and(Author::is_flush) && base_name(self.name).contains(SORTED_FLUSH)
     }
 
     /// Returns whether it is a concatenation of other files, and so has a provenance.

@@ -32,10 +32,17 @@ pub(super) fn base_files(files: &[Entry<'_>]) -> usize {
     files.iter().take_while(is_same).count()
 }
 
+/// Divides files into the first ones, which gain nothing from a compaction by themselves, and the deltas.
+fn split_base<'s, 'a>(files: &'s [Entry<'a>]) -> (&'s [Entry<'a>], &'s [Entry<'a>]) {
+    let is_loaded =
+        |file: &&Entry<'_>| file.is_sorted_flush() && file.origin.commit == files[0].origin.commit;
+    files.split_at(base_files(files).max(files.iter().take_while(is_loaded).count()))
+}
+
 /// Returns whether the deltas among some files are enough for a background compaction, regardless
 /// of the base.
 pub(super) fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
-    let deltas = &files[base_files(files)..];
+    let (_, deltas) = split_base(files);
     deltas.len() >= DELTA_FILES_MIN
         || rows(deltas) >= DELTA_ROWS_MIN
         || deltas.iter().any(|it| it.rewritten.is_some())
@@ -50,11 +57,11 @@ pub(super) fn due_ranges(
 ) -> Vec<Range<usize>> {
     let is_due = |range: &Range<usize>| {
         let files = &files[range.clone()];
-        let (base, deltas) = files.split_at(base_files(files));
+        let (base, deltas) = split_base(files);
         let bytes = |files: &[Entry<'_>]| files.iter().map(|it| it.bytes).sum::<u64>();
         let are_large = rows(deltas) * BASE_PER_DELTAS >= rows(base)
             || bytes(deltas) * BASE_PER_DELTAS >= bytes(base);
-        !deltas.is_empty() && (is_now || (are_large && has_enough_deltas(files)))
+        if is_now { base_files(files) < files.len() } else { are_large && has_enough_deltas(files) }
     };
     let ranges = stretches(groups.iter()).into_iter().filter(|(group, _)| group.is_some());
     ranges.map(|(_, range)| range).filter(is_due).collect()

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::{Error, Result};
 
 use super::base::Target;
@@ -64,7 +65,7 @@ impl KeyedTable {
                 inputs: &names,
                 base_files,
                 is_first,
-                memory_bytes: SORT_BYTES,
+                memory_bytes: buffer_bytes(SORT_BYTES),
             };
             let Some(inputs) = entries_named(snapshot, &names) else { continue };
             let files = match compaction.run().await {

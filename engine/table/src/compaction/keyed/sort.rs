@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
+use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use rainstorm_core::{Error, Result};
 
@@ -14,6 +15,8 @@ use crate::write::spool::{Extent, Spool};
 /// How many runs of one level are merged into a run of the next. This bounds the number of runs,
 /// each of which holds batches in memory during the final merge.
 const RUNS_MERGED: usize = 8;
+/// A spilled batch has this share of the memory. The final merge holds two for each run of each level.
+const BATCH_DIVISOR: usize = 64;
 
 /// Returns the last change of each key, sorted by key. Changes beyond `memory_bytes` are spilled to
 /// local disk in sorted runs.
@@ -24,6 +27,7 @@ pub async fn last_changes<'a>(
 ) -> Result<Batches<'a>> {
     let (mut held, mut held_bytes) = (Vec::new(), 0);
     let mut spilled: Vec<SpilledRun> = Vec::new();
+    let batch_bytes = memory_bytes / BATCH_DIVISOR;
     while let Some(rows) = changes.try_next().await? {
         // Sorting adds the encoded keys and an index entry for each row.
         held_bytes += 2 * rows.get_array_memory_size() + 32 * rows.num_rows();
@@ -32,13 +36,15 @@ pub async fn last_changes<'a>(
             continue;
         }
         held_bytes = 0;
-        spilled.push(SpilledRun::write(sorted(std::mem::take(&mut held), keys)?, 0).await?);
+        spilled.push(
+            SpilledRun::write(sorted(std::mem::take(&mut held), keys)?, 0, batch_bytes).await?,
+        );
         while let Some(first) = spilled.len().checked_sub(RUNS_MERGED)
             && spilled[first].level == spilled[spilled.len() - 1].level
         {
             let level = spilled[first].level + 1;
             let runs = spilled.drain(first..).map(SpilledRun::read).collect();
-            spilled.push(SpilledRun::write(merge(runs, keys), level).await?);
+            spilled.push(SpilledRun::write(merge(runs, keys), level, batch_bytes).await?);
         }
     }
     let mut runs: Vec<Batches<'a>> = spilled.into_iter().map(SpilledRun::read).collect();
@@ -77,10 +83,14 @@ struct SpilledRun {
 }
 
 impl SpilledRun {
-    async fn write(mut run: Batches<'_>, level: u32) -> Result<Self> {
+    async fn write(mut run: Batches<'_>, level: u32, batch_bytes: usize) -> Result<Self> {
         let (mut spool, mut batches) = (Spool::default(), Vec::new());
         while let Some(rows) = run.try_next().await? {
-            batches.extend(spool.put_rows(&[rows]).await?);
+            let count = rows.num_rows();
+            let step = (count * batch_bytes / row_bytes(&rows).max(1)).max(1);
+            let slice = |first: usize| rows.slice(first, step.min(count - first));
+            let slices: Vec<_> = (0..count).step_by(step).map(slice).collect();
+            batches.extend(spool.put_rows(&slices).await?);
         }
         Ok(Self { spool, batches: batches.into_iter(), level })
     }

@@ -12,7 +12,7 @@ use rainstorm_core::batch::columns::normalise;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
-use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::memory::{MemoryBudget, Reservation, buffer_bytes};
 use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::Timeline;
 
@@ -87,7 +87,7 @@ pub(super) fn chunks(table: &Definition, parts: &[Part], context: &ConnectorCont
     let batches = stream::iter(parts.to_vec()).flat_map(read).fuse();
     let chunks = stream::try_unfold(batches, |mut batches| async move {
         let (mut chunk, mut bytes) = (Vec::new(), 0);
-        while bytes < CHUNK_BYTES
+        while bytes < buffer_bytes(CHUNK_BYTES)
             && let Some(batch) = batches.try_next().await?
         {
             bytes += row_bytes(batch.rows());
