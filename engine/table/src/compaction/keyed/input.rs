@@ -120,7 +120,14 @@ fn declared_columns(found: &Fields, declared: &Fields) -> Option<Vec<usize>> {
     let plain = |field: &FieldRef| -> DataType { without_views(field).data_type().clone() };
     let index = |field: &FieldRef| {
         let (index, same) = declared.find(field.name())?;
-        (plain(same) == plain(field)).then_some(index)
+        let is_same = match (same.data_type(), field.data_type()) {
+            // An interval is stored as a group of its parts.
+            (DataType::Interval(_), DataType::Struct(parts)) => {
+                parts.iter().map(|part| part.name().as_str()).eq(["months", "days", "nanoseconds"])
+            }
+            _ => plain(same) == plain(field),
+        };
+        is_same.then_some(index)
     };
     let mut indices = found.iter().map(index).collect::<Option<Vec<_>>>()?;
     indices.sort_unstable();
