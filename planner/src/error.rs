@@ -70,6 +70,9 @@ pub enum SqlErrorCode {
     /// Other objects depend on the one that is dropped. Users see it as an invalid statement.
     #[doc(hidden)]
     HasDependents,
+    /// The memory limit has no room for a long statement. Users see it as an invalid statement.
+    #[doc(hidden)]
+    OutOfMemory,
 }
 
 impl SqlErrorCode {
@@ -94,6 +97,7 @@ impl SqlErrorCode {
             | Self::UnknownSchema
             | Self::UnknownRole
             | Self::HasDependents
+            | Self::OutOfMemory
             | Self::NoTransaction => "invalid_statement",
             Self::Exists | Self::SchemaExists | Self::RoleExists => "exists",
             Self::Internal => "internal",

@@ -8,8 +8,9 @@ import re
 from pathlib import Path
 
 import psycopg
+import pytest
 from database import Database
-from host import wait_until
+from host import TIMEOUT_SECONDS, wait_until
 
 TOTAL_MB = int(os.environ.get("LARGE_TABLES_MB", "48"))
 LIMIT_MB = int(os.environ.get("LARGE_TABLES_LIMIT_MB", "48"))
@@ -59,6 +60,11 @@ def test_nodes_stay_below_their_cap(postgres, rainstorm):
                 copy.write(line)
         check_peaks(rainstorm, "the load")
 
+        values = ",".join(f"({-n}, 1, 'a')" for n in range(1, 800_000))
+        with pytest.raises(psycopg.errors.OutOfMemory, match="--memory-limit"):
+            connection.execute(f"INSERT INTO loaded VALUES {values}")
+        check_peaks(rainstorm, "a long INSERT")
+
         upstream.execute(f"CREATE TABLE docs {COLUMNS}")
         upstream.execute(f"INSERT INTO docs {WIDE.format(MIRRORED_ROWS)}")
         connection.execute(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
@@ -79,6 +85,7 @@ def test_nodes_stay_below_their_cap(postgres, rainstorm):
         wait_until(
             "the large transaction has arrived",
             lambda: counts.add(connection.execute(changed).fetchone()[0]) or len(counts) > 1,
+            TIMEOUT_SECONDS * (1 + TOTAL_MB // 1000),
         )
         assert counts == {0, MIRRORED_ROWS // 2}
         assert "has stopped" not in rainstorm.log("m1")

@@ -73,7 +73,7 @@ pub use escape::unescape;
 pub(crate) use flatten::flatten;
 pub(crate) use named::named_verb;
 pub(crate) use source::Source;
-pub(crate) use split::{is_complete, split};
+pub(crate) use split::{estimated_tokens, is_complete, split};
 pub(crate) use table_argument::PARTITION;
 pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;

@@ -13,6 +13,16 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 /// comments other than hints are dropped.
 pub(crate) fn split(text: &str) -> Result<Vec<Vec<TokenWithSpan>>, SqlErrors> {
     let tokens = tokenize(text).map_err(|failure| failure.error)?;
+    // The usual long text is one statement, whose tokens need no copy.
+    let end = tokens.iter().position(|token| token.token == Token::SemiColon);
+    if end.is_none_or(|end| end + 1 == tokens.len()) {
+        let mut only = Statement { tokens };
+        let semicolon = end.and_then(|_| only.tokens.pop());
+        if only.is_open() {
+            only.tokens.extend(semicolon);
+        }
+        return Ok(Vec::from_iter((!only.tokens.is_empty()).then(|| adapt_tokens(only.tokens))));
+    }
     let mut statements = vec![Statement::default()];
     for token in tokens {
         if token.token == Token::SemiColon && !statements.last().is_some_and(Statement::is_open) {
@@ -47,6 +57,14 @@ pub(crate) fn is_complete(text: &str) -> bool {
     }
 }
 
+/// Returns about the number of tokens in a text, including its spaces.
+pub(crate) fn estimated_tokens(text: &str) -> usize {
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii() || *byte == b'_';
+    let count =
+        |part: &str| part.as_bytes().chunk_by(|one, next| is_word(one) && is_word(next)).count();
+    text.split('\'').step_by(2).map(|unquoted| count(unquoted) + 1).sum()
+}
+
 /// A failure of the tokenizer.
 struct TokenizeError {
     error: SqlError,
@@ -57,7 +75,7 @@ struct TokenizeError {
 fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, TokenizeError> {
     let text = flatten(text);
     let mut tokenizer = Tokenizer::new(&RainstormDialect, &text);
-    let mut tokens = Vec::new();
+    let mut tokens = Vec::with_capacity(estimated_tokens(&text));
     tokenizer.tokenize_with_location_into_buf(&mut tokens).map_err(|error| {
         if let Some(cut) = hint::cut_short(&tokens) {
             return TokenizeError { error: cut, is_unterminated: false };
@@ -121,7 +139,16 @@ impl Statement {
     fn is_open(&self) -> bool {
         let words = ["EXECUTE", "STATEMENT", "SET", "BEGIN"];
         let is_set = self.begins_with(&words) || self.begins_with(&["BEGIN", "STATEMENT", "SET"]);
-        is_set && !self.tokens.last().is_some_and(|token| is_word(token, "END"))
+        is_set && !self.has_ended()
+    }
+
+    /// Returns whether its last token is an END that closes no CASE.
+    fn has_ended(&self) -> bool {
+        let last_insert = self.tokens.rsplit(|token| token.token == Token::SemiColon).next();
+        let count =
+            |word| last_insert.into_iter().flatten().filter(|token| is_word(token, word)).count();
+        self.tokens.last().is_some_and(|token| is_word(token, "END"))
+            && count("END") > count("CASE")
     }
 
     fn begins_with(&self, words: &[&str]) -> bool {
@@ -135,6 +162,12 @@ impl Statement {
 /// Splits the `>>` that closes nested types into two tokens, which keep their positions. A string
 /// in dollar quotes becomes an ordinary one.
 pub(crate) fn adapt_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let changes = |token: &TokenWithSpan| {
+        matches!(token.token, Token::ShiftRight | Token::DollarQuotedString(_))
+    };
+    if !tokens.iter().any(changes) {
+        return tokens;
+    }
     let mut adapted = Vec::with_capacity(tokens.len());
     let mut depth = 0_usize;
     for token in tokens {

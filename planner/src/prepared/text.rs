@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
+use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::{Location, Token};
+use sqlparser::tokenizer::{Location, Span, Token};
 
 use super::{Value, ValueType};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -13,6 +15,9 @@ use crate::types::text_sql;
 
 /// The highest number of a parameter.
 const PARAMETERS_MAX: usize = 65_535;
+/// The tokens of a longer text count against the memory limit, each with this size.
+const UNCOUNTED_BYTES: usize = 256 << 10;
+const TOKEN_BYTES: usize = 100;
 
 /// One statement, or a part of one such as the query of a cursor.
 #[derive(Debug, Clone)]
@@ -22,6 +27,8 @@ pub struct StatementText {
     start: usize,
     /// Each token with its bytes in `text`.
     tokens: Vec<(Token, Range<usize>)>,
+    /// Counts the tokens of a long text against the memory limit.
+    memory: Option<Arc<Reservation>>,
 }
 
 /// A statement in which literals have replaced the parameters. The default has no positions, and
@@ -33,6 +40,21 @@ pub struct BoundText {
     start: usize,
     /// The characters of each literal in `text`, and the length of the text that it replaced.
     literals: Vec<(Range<usize>, usize)>,
+}
+
+fn reserve_for(text: &str) -> Result<Option<Arc<Reservation>>, SqlError> {
+    if text.len() <= UNCOUNTED_BYTES {
+        return Ok(None);
+    }
+    let bytes = parse::estimated_tokens(text) * TOKEN_BYTES;
+    let memory = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Parsing", bytes);
+    memory.map(Arc::new).map(Some).map_err(|_| {
+        let message = format!(
+            "parsing this script would take about {} MiB, for which there is no room within --memory-limit",
+            bytes >> 20
+        );
+        SqlError::at(SqlErrorCode::OutOfMemory, Span::empty(), message).with_help("use COPY, or several shorter statements")
+    })
 }
 
 impl StatementText {
@@ -52,14 +74,17 @@ impl StatementText {
             text: self.text[..bytes.end].to_owned(),
             start: self.start,
             tokens: self.tokens[..=last].to_vec(),
+            memory: None,
         })
     }
 
     /// Splits a text into its statements.
     ///
     /// # Errors
-    /// If a string, a quoted name or a comment is not closed, or an escape is invalid.
+    /// If a string, a quoted name or a comment is not closed, if an escape is invalid, or if the memory limit has no
+    /// room for the tokens.
     pub fn split(text: &str) -> Result<Vec<Self>, SqlErrors> {
+        let memory = reserve_for(text)?;
         let mut cursor = Cursor { text, location: Location::new(1, 1), bytes: 0, characters: 0 };
         let statements = parse::split(text)?.into_iter().filter_map(|tokens| {
             let first = cursor.advance(tokens.first()?.span.start);
@@ -69,7 +94,12 @@ impl StatementText {
                 .into_iter()
                 .map(|it| (it.token, offset(it.span.start)..offset(it.span.end)))
                 .collect();
-            Some(Self { text: text[first..cursor.bytes].to_owned(), start, tokens })
+            Some(Self {
+                text: text[first..cursor.bytes].to_owned(),
+                start,
+                tokens,
+                memory: memory.clone(),
+            })
         });
         Ok(statements.collect())
     }
@@ -184,6 +214,7 @@ impl StatementText {
             text: self.text[first..last].to_owned(),
             start: self.start + self.text[..first].chars().count(),
             tokens: tokens.iter().map(moved).collect(),
+            memory: self.memory.clone(),
         })
     }
 

@@ -67,6 +67,7 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::GeneratedValue => "428C9",
         SqlErrorCode::InvalidValue => INVALID_TEXT,
         SqlErrorCode::ReadOnly => "25006",
+        SqlErrorCode::OutOfMemory => OUT_OF_MEMORY,
         SqlErrorCode::NoTransaction => "25P01",
         SqlErrorCode::UnknownSchema => "3F000",
         SqlErrorCode::UnknownRole => UNDEFINED_OBJECT,
