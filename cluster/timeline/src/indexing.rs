@@ -45,6 +45,14 @@ impl Timeline {
         self.indexes.stored_bytes(relation, columns).await
     }
 
+    /// Estimates that size for an index that has no runs yet.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn estimated_index_bytes(&self, rows: &Snapshot, columns: &[usize]) -> Result<u64> {
+        Box::pin(self.indexes.estimated_bytes(rows, columns)).await
+    }
+
     /// Builds the runs of the files that a compaction has left, before readers get these files.
     pub(crate) async fn index_new_files(&self, relation: &Arc<Definition>) -> Result<()> {
         let (latest, used) = (self.latest(relation.url())?, self.indexes.in_use(relation));

@@ -65,12 +65,6 @@ impl Snapshot {
             .max(self.end_row)
     }
 
-    /// Returns the size of its files and of its later changes.
-    #[must_use]
-    pub fn stored_bytes(&self) -> u64 {
-        self.files.bytes() + self.parts().map(Part::bytes).sum::<u64>()
-    }
-
     /// Returns the rows of files without later changes.
     pub(super) fn of_files(relation: &Arc<Definition>, files: Files) -> Self {
         let (relation, changed) = (Arc::clone(relation), files.at);

@@ -64,11 +64,12 @@ impl Measured {
             }
             let names = columns.iter().map(|column| relation.schema.field(*column).name().as_str());
             let name = format!("{} ({})", relation.name, names.collect::<Vec<_>>().join(", "));
-            let stored = timeline.index_bytes(&relation, &columns).await?;
-            // An index has all the columns of its relation.
-            let rows = newest(timeline, relation).await?.map_or(0, |rows| rows.stored_bytes());
-            let exists = stored > 0;
-            indexes.insert(name, Index { bytes: if exists { stored } else { rows }, exists });
+            let mut bytes = timeline.index_bytes(&relation, &columns).await?;
+            let exists = bytes > 0;
+            if !exists && let Some(rows) = newest(timeline, relation).await? {
+                bytes = timeline.estimated_index_bytes(&rows, &columns).await?;
+            }
+            indexes.insert(name, Index { bytes, exists });
         }
         Ok(Self { samples, indexes })
     }

@@ -26,11 +26,14 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::memory::ProcessBudget;
 use rainstorm_core::{Error, Result};
 
+use self::block::Sorted;
 use self::build::Build;
 use self::cache::{Cache, CacheKey};
 pub use self::key::{KeyRange, encode};
@@ -209,6 +212,20 @@ impl Indexes {
             store.list(Some(&directory)).try_collect().await.map_err(list_failed)?;
         let own = files.iter().filter(|file| file.location.as_ref().ends_with(&ending));
         Ok(own.map(|file| file.size).sum())
+    }
+
+    /// Estimates that size, from a sample of the entries.
+    ///
+    /// # Errors
+    /// `Storage`; `Invalid` if the columns have no order.
+    pub async fn estimated_bytes(&self, snapshot: &Snapshot, columns: &[usize]) -> Result<u64> {
+        let layout = Layout::new(&snapshot.relation, columns)?;
+        let (sample, rows) = snapshot.sample(&layout.schema, &self.context).await?;
+        let bytes: usize = sample.iter().map(row_bytes).sum();
+        let entries = Sorted::new(sample.into_iter().map(Batch::insert).collect(), &layout)?;
+        let block_rows = entries.order.len() * self.sizes.block_bytes / bytes.max(1);
+        let packed = run::packed_bytes(&entries, block_rows.max(1))?;
+        Ok((packed as f64 * rows as f64 / entries.order.len().max(1) as f64) as u64)
     }
 
     /// Deletes all runs of a relation.

@@ -201,6 +201,13 @@ impl RunWriter {
     }
 }
 
+/// Returns the size that entries have in a stored run, with this many in each block.
+pub(super) fn packed_bytes(entries: &Sorted, block_rows: usize) -> Result<usize> {
+    let mut compressor = Compressor::new(COMPRESSION_LEVEL).map_err(write_failed)?;
+    let size = |block: &[u32]| Ok(pack(&entries.take(block)?, &mut compressor)?.len());
+    entries.order.chunks(block_rows).map(size).sum()
+}
+
 fn write_failed(error: std::io::Error) -> Error {
     Error::io("write an index", error)
 }
