@@ -87,6 +87,11 @@ impl Opener {
         self.timeline.get().cloned()
     }
 
+    /// Returns whether a member runs release 0.3.
+    pub fn is_upgrading(&self) -> bool {
+        (self.is_upgrading)()
+    }
+
     /// Has the changes of a relation written to its files at once, for as long as the result is kept.
     /// A job that follows the files needs that.
     pub fn follow_files(&self, url: &str) -> Arc<()> {

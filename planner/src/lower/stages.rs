@@ -160,7 +160,10 @@ fn is_cheap(expr: &Arc<dyn PhysicalExpr>) -> bool {
 }
 
 /// Rewrites an expression over a projection's output to one over its input.
-fn over_input(expr: &Arc<dyn PhysicalExpr>, inner: &Exprs) -> Result<Arc<dyn PhysicalExpr>> {
+pub(super) fn over_input(
+    expr: &Arc<dyn PhysicalExpr>,
+    inner: &Exprs,
+) -> Result<Arc<dyn PhysicalExpr>> {
     let written = Arc::clone(expr).transform_up(|expr| {
         Ok(match expr.downcast_ref::<Column>() {
             Some(column) => Transformed::yes(Arc::clone(&inner[column.index()])),

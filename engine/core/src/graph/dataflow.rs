@@ -1,7 +1,7 @@
 //! A job graph as one DAG of sources, operators and sinks, independent of parallelism.
 //!
-//! Stage boundaries are dropped, and the two phases of a window aggregate become one operator
-//! again.
+//! Stage boundaries and operators that only save work are dropped, and the two phases of a window aggregate
+//! become one operator again.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -80,10 +80,10 @@ impl JobGraph {
     }
 }
 
-/// Undoes [`split_window_aggregates`](super::split_window_aggregates) for one operator.
+/// Returns the operator that stands for one of a stage, if any.
 fn unsplit(node: &OperatorNode) -> Option<Cow<'_, OperatorNode>> {
     match &node.spec {
-        OperatorSpec::LocalWindowAggregate(_) => None,
+        OperatorSpec::LocalWindowAggregate(_) | OperatorSpec::ExtremeFilter(_) => None,
         OperatorSpec::FinalWindowAggregate(last) => Some(Cow::Owned(OperatorNode {
             id: node.id,
             spec: OperatorSpec::WindowAggregate(last.whole.clone()),

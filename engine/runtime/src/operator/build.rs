@@ -11,6 +11,7 @@ use super::changelog::normalize::ChangelogNormalize;
 use super::changelog::time_filter::TimeFilter;
 use super::join::changelog_join::ChangelogJoin;
 use super::join::external_lookup::ExternalLookupJoin;
+use super::join::extreme_filter::ExtremeFilter;
 use super::join::interval_join::IntervalJoin;
 use super::join::lookup_join::LookupJoin;
 use super::join::temporal_join::TemporalJoin;
@@ -70,6 +71,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
             Box::new(ChangelogNormalize::new(spec, node, context)?)
         }
         OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
+        OperatorSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
         OperatorSpec::ConvertWatermark(spec) => Box::new(ConvertWatermark(*spec)),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::ChangelogSession(spec) => {

@@ -5,7 +5,7 @@
 //! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark, PythonCall |
 //! | `aggregate` | GroupAggregate, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
-//! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
+//! | `join` | ChangelogJoin, IntervalJoin, ExtremeFilter, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |

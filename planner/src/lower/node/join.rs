@@ -185,10 +185,10 @@ impl Lowering<'_> {
         zone: Zone,
     ) -> Result<Relation> {
         let Bounds { left_time, right_time, lower_ms, upper_ms, rest } = bounds;
-        let sides = self.sides(join, left, right, &[])?;
+        let mut sides = self.sides(join, left, right, &[])?;
         let filter = self.condition([join.left.schema(), join.right.schema()], &sides, rest)?;
         let place = |side: &Relation, column| side.node_column(column).unwrap_or_default();
-        let spec = OperatorSpec::IntervalJoin(IntervalJoinSpec {
+        let spec = IntervalJoinSpec {
             join_type: join.join_type,
             on: sides.on.clone(),
             left_time: place(&sides.left, left_time),
@@ -196,7 +196,9 @@ impl Lowering<'_> {
             lower_ms,
             upper_ms,
             filter,
-        });
+        };
+        self.filter_by_extremes(&spec, &mut sides)?;
+        let spec = OperatorSpec::IntervalJoin(spec);
         self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly, zone)
     }
 

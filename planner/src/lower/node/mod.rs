@@ -2,6 +2,7 @@
 
 pub(super) mod aggregate;
 pub(super) mod changes;
+mod extreme_filter;
 mod join;
 pub(super) mod join_names;
 pub(super) mod keyed;

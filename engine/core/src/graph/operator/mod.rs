@@ -26,6 +26,8 @@ pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::changelog::time_filter::TimeFilterSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, OneSidedBound};
 pub use self::join::external_lookup::{ExternalLookupSpec, LookupTable};
+#[doc(hidden)]
+pub use self::join::extreme_filter::ExtremeFilterSpec;
 pub use self::join::interval_join::IntervalJoinSpec;
 #[doc(hidden)]
 pub use self::join::lookup_join::LOOKUP_TABLE;
@@ -222,4 +224,6 @@ operators! {
     PythonCall(PythonCallSpec),
     /// Emits the sum of the changes between two barriers.
     NetChanges(NetChangesSpec),
+    /// Drops rows that cannot have the maximum or the minimum of their window.
+    ExtremeFilter(ExtremeFilterSpec),
 }
