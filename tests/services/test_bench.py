@@ -1,6 +1,7 @@
 """The check of results and the report of tests/bench, without Flink."""
 
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -229,24 +230,27 @@ def test_the_command_finds_the_same_rows_in_rainstorm_and_duckdb(tmp_path):
 def test_one_run_on_one_worker_serves_all_numbers_of_workers_in_a_round():
     runs = []
 
-    def but(workers, parallelism):
+    def run(workers):
         runs.append(workers)
         if workers == 8:
             raise UnfinishedError("out of memory")
-        return SimpleNamespace(time=lambda _: Usage(1, 2 + parallelism, 0))
+        return worker_cpu.Run(2 + workers, messages=10, rows=500, bytes=2**30)
 
-    runner = SimpleNamespace(options=SimpleNamespace(runs=2), but=but)
-    four, eight = worker_cpu.compare(runner, Query.nexmark("q4"), 1000, [4, 8])
+    four, eight = worker_cpu.compare("q4", run, 2, 1000, [4, 8])
     assert runs == [1, 4, 8, 4, 1]
     assert four.values == [2, 2]
+    assert four.details.endswith("50 rows per message; 3.0 s per GiB")
     assert eight.failed and "out of memory" in eight.details
     assert mean_of("mean", 1, [four, eight]) == Figure("mean", 1, [2], "of 1 out of 2")
 
 
 def test_cpu_time_is_measured_on_several_workers(measured):
-    arguments = ["--events", "1000", "--measure-queries", "q4", "--worker-counts", "2"]
+    arguments = ["--events", "1000", "--measure-queries", "q7", "--worker-counts", "2"]
     figures = measured("worker-cpu", *arguments)
-    assert list(figures) == ["q4, 2 workers", "geometric mean, 2 workers"]
+    assert list(figures) == ["q7, 2 workers", "geometric mean, 2 workers"]
+    # A bid has about 100 bytes, and only those that may be the highest are sent.
+    sent = re.findall(r"([\d.]+) bytes per event", figures["q7, 2 workers"].details)
+    assert 0 < float(sent[0]) < 5
     assert all(it.rows == 10_000 and it.values[0] > 0 for it in figures.values())
 
 

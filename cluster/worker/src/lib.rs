@@ -25,6 +25,8 @@ mod snapshots;
 mod worker;
 
 pub use self::config::WorkerConfig;
+#[doc(hidden)]
+pub use self::exchange::SentTraffic;
 pub use self::identity::AttemptId;
 pub use self::link::{GrpcMaster, MasterLink};
 pub use self::worker::{Publishing, Worker};

@@ -9,7 +9,7 @@ use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
 use rainstorm_sql_service::{SourceHealth, ViewStatus};
-use rainstorm_worker::Worker;
+use rainstorm_worker::{SentTraffic, Worker};
 use tokio::time::timeout;
 
 use super::Monitor;
@@ -158,6 +158,10 @@ fn sample_process(all: &mut Labelled<'_>) {
     all.count(&families::PROCESS_CPUS, cpus as u64);
     all.count(&families::MEMORY_HELD, ProcessBudget::global().held_bytes() as u64);
     all.count(&families::MEMORY_LIMIT, ProcessBudget::global().limit_bytes() as u64);
+    let sent = SentTraffic::now();
+    all.count(&families::EXCHANGE_SENT_MESSAGES, sent.messages);
+    all.count(&families::EXCHANGE_SENT_ROWS, sent.rows);
+    all.count(&families::EXCHANGE_SENT_BYTES, sent.bytes);
 }
 
 fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {

@@ -12,9 +12,11 @@ pub(crate) mod link;
 mod peers;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 pub(crate) use frames::{Decoder, Encoder, encode_rows};
 pub(crate) use peers::{Peer, Peers};
+pub use traffic::SentTraffic;
 
 use std::io;
 

@@ -12,7 +12,7 @@ use rainstorm_proto::worker::link_frame::{Kind, Rows};
 use rainstorm_runtime::task::{Message, Packet, Receiver};
 
 use super::{Lane, unexpected};
-use crate::exchange::Encoder;
+use crate::exchange::{Encoder, SentTraffic};
 
 /// Sends a channel's messages until the other worker has accepted the end marker. After a message, the
 /// next one waits for up to `linger` to become full.
@@ -85,7 +85,9 @@ impl Sending {
             Packet::Rows(batch, ranges) => {
                 for (rows, body) in self.encoder.encode_buffers(&batch)? {
                     let kind = Kind::Rows(Rows { bounds: bounds(&ranges, &rows) });
-                    self.credit -= self.lane.send(kind, body) as i64;
+                    let bytes = self.lane.send(kind, body);
+                    self.credit -= bytes as i64;
+                    SentTraffic::add_message(rows.len(), bytes);
                 }
                 return Ok(());
             }
