@@ -39,6 +39,7 @@ mod subject_columns;
 #[cfg(test)]
 pub(crate) mod testing;
 mod transform;
+mod widened_copy;
 
 use arrow::datatypes::Field;
 use rainstorm_core::Result;
@@ -58,8 +59,6 @@ pub use self::parquet::columns::{adapt, adapt_fields, is_fine_time};
 pub use self::parquet::fetch::ParquetBytes;
 pub use self::parquet::predicate::{Predicate, is_comparison};
 pub use self::parquet::reader::{ParquetFile, ParquetRows};
-#[doc(hidden)]
-pub use self::parquet::widen::WidenedCopy;
 pub use compression::Compression;
 pub use compression::{Compressor, Decompressor};
 pub use decoder::{Decoded, Malformed, RowDecoder, RowOrigins, without_line_break};
@@ -81,6 +80,8 @@ pub use record_ends::RecordEnds;
 #[doc(hidden)]
 pub use subject_columns::{has_subject, subject_columns};
 pub use transform::{CarriageReturns, Transform};
+#[doc(hidden)]
+pub use widened_copy::WidenedCopy;
 
 inventory::submit!(BuiltInFormats(&[
     &avro::AvroFormat,

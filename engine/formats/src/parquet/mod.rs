@@ -8,4 +8,3 @@ pub(crate) mod predicate;
 mod pruning;
 pub(crate) mod reader;
 mod scan;
-pub(crate) mod widen;

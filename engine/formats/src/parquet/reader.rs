@@ -331,7 +331,7 @@ impl ParquetRows {
     }
 }
 
-pub(super) fn opened(name: &str, error: ParquetError) -> Error {
+pub(crate) fn opened(name: &str, error: ParquetError) -> Error {
     let source = match error {
         ParquetError::External(source) => source,
         other => Box::new(other),

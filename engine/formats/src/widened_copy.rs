@@ -19,9 +19,9 @@ use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use rainstorm_core::{Error, Result};
 
-use super::fetch::ParquetBytes;
-use super::reader::opened;
 use crate::encoder::{parquet_properties, parquet_writer};
+use crate::parquet::fetch::ParquetBytes;
+use crate::parquet::reader::opened;
 
 /// Writes the copy, one row group at a time.
 pub struct WidenedCopy {
