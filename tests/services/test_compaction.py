@@ -17,8 +17,7 @@ FORMATS = [
 
 def table(rainstorm: Rainstorm, name: str, options: str) -> str:
     return f"""CREATE TEMPORARY TABLE {name} (id BIGINT) WITH (
-        'connector' = 'filesystem', 'path' = '{rainstorm.directory / name}',
-        'compaction.grace-period' = '1 s', {options});"""
+        'connector' = 'filesystem', 'path' = '{rainstorm.directory / name}', {options});"""
 
 
 def counts(rainstorm: Rainstorm, name: str, options: str) -> Row:
@@ -30,8 +29,11 @@ def counts(rainstorm: Rainstorm, name: str, options: str) -> Row:
 
 
 def compact_and_delete(rainstorm: Rainstorm, options: str) -> None:
+    """Only this step has a short grace period, which a slow query could outlast."""
+    definition = table(rainstorm, "t", f"{options}, 'compaction.grace-period' = '1 s'")
+
     def is_one_file() -> bool:
-        rainstorm.sql(table(rainstorm, "t", options) + "ALTER TABLE t COMPACT")
+        rainstorm.sql(definition + "ALTER TABLE t COMPACT")
         # A merge that `cancel` interrupted leaves an unpublished file, which stays for an hour.
         paths = (rainstorm.directory / "t").iterdir()
         return sum(path.is_file() and path.suffix != ".new" for path in paths) == 1
