@@ -18,6 +18,7 @@ mod tests;
 
 pub use gossip::Gossip;
 pub use gossip::exchange::{Contact, find_cluster};
+pub use gossip::thread::GossipThread;
 pub use member::{Event, GRACE, Health, Member, Membership, MembershipRef, NodeId, Role};
 pub use seeds::Seeds;
 pub use swim::boot_of;

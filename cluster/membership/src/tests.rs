@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 use tonic::transport::Server;
 use uuid::Uuid;
 
-use crate::Gossip;
 use crate::member::{Event, Health, Member, Membership as _, NodeId, Role};
+use crate::{Gossip, GossipThread};
 
 const CLUSTER: Uuid = Uuid::from_u128(7);
 
@@ -20,6 +20,7 @@ struct Node {
     gossip: Arc<Gossip>,
     address: String,
     _running: JoinSet<()>,
+    _thread: GossipThread,
 }
 
 impl Node {
@@ -46,14 +47,15 @@ impl Node {
             leading_term: 0,
         };
         let caller = Caller::new(&name, Some(CLUSTER), None).with_version(version);
+        let (thread, socket) = GossipThread::start(socket).unwrap();
         let gossip = Arc::new(Gossip::new(own, CLUSTER, socket, caller, Arc::new(SystemClock)));
+        thread.run(&gossip);
         let mut running = JoinSet::new();
-        running.spawn(Arc::clone(&gossip).run());
         let server = Server::builder().add_service(gossip.service());
         running.spawn(async move {
             server.serve_with_incoming(incoming(listener)).await.unwrap();
         });
-        Self { gossip, address, _running: running }
+        Self { gossip, address, _running: running, _thread: thread }
     }
 
     /// Returns the number of live members that the node knows, including itself.
@@ -117,6 +119,26 @@ async fn a_cluster_spans_two_adjacent_releases_and_no_third() {
     assert_eq!((old.alive(), new.alive()), (2, 2));
     let told = Node::start(2, "0.4.0").await.gossip.join(&new.address, &[]).await.unwrap_err();
     assert!(told.starts_with("it is of version 0.4.0, member node-0 of version 0.2.1"), "{told}");
+}
+
+#[tokio::test]
+async fn nodes_probe_and_answer_while_their_other_threads_are_blocked() {
+    let busy = Node::start(0, "1").await;
+    let other = Node::start(1, "1").await;
+    let gone = Node::start(2, "1").await;
+    for node in [&gone, &other] {
+        node.gossip.join(&busy.address, &[]).await.unwrap();
+    }
+    let (_, mut events) = other.gossip.subscribe();
+    drop(gone);
+    // This blocks the only thread of the nodes' runtime for as long as it takes to detect a death.
+    let first_death = std::thread::spawn(move || {
+        let mut all = std::iter::from_fn(|| events.blocking_recv());
+        all.find(|event| matches!(event, Event::Dead(_)))
+    });
+    let dead = first_death.join().unwrap();
+    assert!(matches!(&dead, Some(Event::Dead(id)) if id.as_str() == "node-2"), "{dead:?}");
+    assert!(other.gossip.members().iter().any(|(member, _)| member.id.as_str() == "node-0"));
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ mod encryption;
 pub(crate) mod exchange;
 mod resolver;
 mod status;
+pub(crate) mod thread;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

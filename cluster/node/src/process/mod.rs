@@ -25,7 +25,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_core::Error;
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_http::{HttpConfig, HttpServer};
-use rainstorm_membership::{Contact, Gossip, MembershipRef, find_cluster};
+use rainstorm_membership::{Contact, Gossip, GossipThread, MembershipRef, find_cluster};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_pgwire::PostgresServer;
@@ -61,6 +61,7 @@ pub struct Node {
     worker: Option<WorkerRole>,
     gossip: Arc<Gossip>,
     gossiping: JoinHandle<()>,
+    _gossip_thread: GossipThread,
     stop: CancellationToken,
     serving: JoinHandle<()>,
     public: PublicServers,
@@ -152,6 +153,8 @@ impl Node {
         let Contact { cluster_id, master: first } = listeners.while_joining(search).await?;
         caller.join(cluster_id);
         let own = context::member(&name, &address, identity, &config);
+        let (gossip_thread, socket) = GossipThread::start(socket)
+            .map_err(|error| Error::io("start the gossip thread", error))?;
         let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = route_to_leader(Arc::clone(&members), &caller, &first)?;
@@ -184,7 +187,8 @@ impl Node {
             context,
             master_role,
             worker,
-            gossiping: tokio::spawn(Arc::clone(&gossip).run()),
+            gossiping: gossip_thread.run(&gossip),
+            _gossip_thread: gossip_thread,
             gossip,
             stop,
             serving,
@@ -325,6 +329,7 @@ impl Node {
         }
         self.log.stop(&self.context).await;
         self.gossiping.abort();
+        let _ = self.gossiping.await;
         self.stop.cancel();
         // This cuts the streams of other nodes that would not end by themselves.
         self.serving.abort();
