@@ -3,6 +3,7 @@
 pub(crate) mod attributes;
 mod changes;
 mod direct;
+mod known_chunks;
 pub(crate) mod lease;
 mod listing;
 pub(crate) mod multipart;

@@ -13,6 +13,7 @@ use object_store::{
     MultipartUpload, ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
     PutResult, RenameOptions, RenameTargetMode, Result,
 };
+use rainstorm_base::disk::VerifiedByReader;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, Instant, SystemClock};
 use rainstorm_net::deadline::Connection;
@@ -26,6 +27,7 @@ use tonic::{Response, Status};
 
 use super::attributes;
 use super::direct::Ring;
+use super::known_chunks::KnownChunks;
 use super::multipart::RemoteUpload;
 use super::puts::PutCalls;
 use super::store::meta;
@@ -51,6 +53,8 @@ pub struct RemoteStore {
     pub(super) route: Route,
     pub(super) ring: Arc<Ring>,
     pub(super) puts: Arc<PutCalls>,
+    /// Only a node of the cluster has them.
+    known_chunks: Option<Arc<KnownChunks>>,
     /// An index that the log has reached, and when it was fetched.
     known_index: Arc<Mutex<(u64, Instant)>>,
 }
@@ -86,6 +90,7 @@ impl RemoteStore {
             route,
             ring,
             puts: Arc::default(),
+            known_chunks: None,
             known_index: Arc::new(Mutex::new((0, Instant::MIN))),
         }
     }
@@ -93,7 +98,8 @@ impl RemoteStore {
     /// Makes the client use a node's local chunks, cache and connections.
     #[must_use]
     pub fn fetching(self, chunks: &Chunks) -> Self {
-        Self { ring: Arc::new(Ring::of_member(Arc::clone(chunks.replicas()))), ..self }
+        let ring = Arc::new(Ring::of_member(Arc::clone(chunks.replicas())));
+        Self { ring, known_chunks: Some(Arc::new(KnownChunks::new(chunks))), ..self }
     }
 
     /// Performs a call, and retries it at the new leader after a leader change, so the call must be
@@ -267,6 +273,13 @@ impl ObjectStore for RemoteStore {
             let payload = GetResultPayload::Stream(stream::empty().boxed());
             return Ok(GetResult { payload, range: 0..info.size, meta, attributes });
         }
+        let is_verified = options.extensions.get::<VerifiedByReader>().is_some();
+        let known = self.known_chunks.clone().filter(|_| is_verified);
+        if let Some(known) = &known
+            && let Some(found) = known.read(location, &options).await
+        {
+            return Ok(found);
+        }
         let request = get_to_proto(location, &options);
         let replies = self.ask(|mut client| {
             let request = request.clone();
@@ -287,27 +300,31 @@ impl ObjectStore for RemoteStore {
         };
         let info = info_from_proto(info);
         let range = range.start..range.end;
+        let (meta, attributes) = (meta(&info)?, attributes::from_pairs(&info.attributes));
+        let known = known.map(|known| Arc::new((known, meta.clone(), attributes.clone())));
         let (store, read) = (self.clone(), range.clone());
         let data = stream::try_unfold((replies, false), move |(mut replies, is_lent)| {
             let (store, read, failed) = (store.clone(), read.clone(), failed.clone());
+            let known = known.clone();
             async move {
                 // The open call pins the chunks, and is dropped once they are read.
                 let reply = if is_lent { None } else { replies.message().await.map_err(failed)? };
                 let (bytes, is_lent) = match reply.and_then(|reply| reply.part) {
                     None => return Ok(None),
                     Some(GetPart::Data(bytes)) => (stream::iter([Ok(bytes)]).boxed(), false),
-                    Some(GetPart::Chunks(lent)) => (store.read_lent(lent, &read)?.boxed(), true),
+                    Some(GetPart::Chunks(lent)) => {
+                        if let Some((known, meta, attributes)) = known.as_deref() {
+                            known.add(meta, attributes, &lent);
+                        }
+                        (store.read_lent(lent, &read)?.boxed(), true)
+                    }
                     Some(GetPart::Header(_)) => return Err(bad_answer("a read has two headers")),
                 };
                 Ok(Some((bytes.map_err(Error::from), (replies, is_lent))))
             }
         });
-        Ok(GetResult {
-            payload: GetResultPayload::Stream(data.try_flatten().boxed()),
-            meta: meta(&info)?,
-            range,
-            attributes: attributes::from_pairs(&info.attributes),
-        })
+        let payload = GetResultPayload::Stream(data.try_flatten().boxed());
+        Ok(GetResult { payload, meta, range, attributes })
     }
 
     fn delete_stream(

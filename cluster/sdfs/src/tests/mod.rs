@@ -13,7 +13,7 @@ use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::time::{Clock as _, SimulatedClock};
 use rainstorm_proto::files as proto;
 
@@ -24,7 +24,7 @@ use crate::fs::Sdfs;
 use crate::metadata::command::RequestId;
 use crate::testing::SimulatedDisk;
 use crate::{APPEND_BYTES, FsError, RemoteStore, SdfsStore};
-use rainstorm_base::disk::Disk as _;
+use rainstorm_base::disk::{Disk as _, VerifiedByReader};
 
 /// Starts a node that writes no snapshots.
 async fn start(disk: &SimulatedDisk) -> (Sdfs, RemoteStore) {
@@ -42,6 +42,34 @@ async fn chunks_left(fs: &Sdfs) -> usize {
 fn five_chunks() -> Bytes {
     let chunks = [1, 2, 3, 4, 5].map(|byte| vec![byte; CHUNK_BYTES]).concat();
     Bytes::from(chunks).slice(..=4 * CHUNK_BYTES)
+}
+
+#[tokio::test]
+async fn a_node_reads_ranges_of_a_known_version_without_the_leader() {
+    let (fs, store) = start(&SimulatedDisk::default()).await;
+    let (store, path) = (store.fetching(fs.chunks()), Path::from("run"));
+    let read = async |range: std::ops::Range<usize>, etag: &Option<String>| {
+        let range = Some((range.start as u64..range.end as u64).into());
+        let mut options = GetOptions { range, if_match: etag.clone(), ..GetOptions::default() };
+        options.extensions.insert(VerifiedByReader);
+        store.get_opts(&path, options).await?.bytes().await
+    };
+    let (old, new) = (content(1, 3 * CHUNK_BYTES), content(2, 3 * CHUNK_BYTES));
+    let old_etag = store.put(&path, old.clone().into()).await.unwrap().e_tag;
+    let second = CHUNK_BYTES;
+    for range in [second + 5..second + 9, second..second + 3, second - 2..second + 2, 7..9] {
+        assert_eq!(read(range.clone(), &old_etag).await.unwrap(), old.slice(range));
+    }
+
+    // The other name keeps the old chunks from being collected.
+    store.rename(&path, &Path::from("old")).await.unwrap();
+    let new_etag = store.put(&path, new.clone().into()).await.unwrap().e_tag;
+    // The leader would refuse the old version, as it does for the chunk that is not known.
+    assert_eq!(read(100..200, &old_etag).await.unwrap(), old.slice(100..200));
+    assert!(read(2 * second - 1..2 * second + 1, &old_etag).await.is_err());
+    assert_eq!(read(100..200, &None).await.unwrap(), new.slice(100..200));
+    assert_eq!(read(second..second + 9, &new_etag).await.unwrap(), new.slice(second..second + 9));
+    assert!(read(100..200, &old_etag).await.is_err());
 }
 
 #[tokio::test]
