@@ -37,7 +37,7 @@ const CHANGES_MAX: usize = 16;
 const SCAN_DIVISOR: u64 = 32;
 const FEW_ROWS: u64 = 16 << 10;
 /// Fetching a block of an index costs about as much as scanning half this many rows. A lookup that gives up
-/// has thus wasted half a scan.
+/// has thus spent half a scan on filling the cache.
 const ROWS_PER_FETCH: u64 = 4 << 10;
 const FEW_FETCHES: u64 = 256;
 /// The most bytes that a lookup returns.
@@ -205,6 +205,9 @@ impl RelationAtTick {
         }
         let fetches_max = (snapshot.estimated_rows() / ROWS_PER_FETCH).max(FEW_FETCHES);
         let mut reader = self.relation.indexes.read(&snapshot, &index, ranges, false).await?;
+        if Box::pin(reader.would_flood_cache(fetches_max)).await? {
+            return Ok(None);
+        }
         let (mut found, mut rows, mut bytes) = (Vec::new(), 0, 0);
         while let Some(batch) = reader.next(usize::MAX).await? {
             if reader.fetched_blocks() > fetches_max && !reader.has_ended() {

@@ -48,6 +48,11 @@ impl Cache {
         lock(&self.entries).get(key).map(|cached| cached.run.clone())
     }
 
+    /// Returns whether it has an entry, without counting that as a use.
+    pub(super) fn contains(&self, key: &CacheKey) -> bool {
+        lock(&self.entries).contains(key)
+    }
+
     /// Keeps a run, unless there is no memory for it.
     pub(super) fn put(&self, key: CacheKey, run: Run, change: Option<&Arc<Change>>) {
         let (mut entries, bytes) = (lock(&self.entries), run.memory_bytes());

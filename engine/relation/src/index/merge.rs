@@ -1,9 +1,11 @@
 //! Merges the runs of one index, a few entries at a time.
 
 use std::cmp::Ordering;
+use std::iter::Flatten;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::vec;
 
 use arrow::array::{Array, Int8Array, RecordBatch};
 use arrow::compute::interleave;
@@ -25,6 +27,8 @@ use crate::rows::{Limits, cancel};
 const STEP_RANGES: usize = 1024;
 /// A step ends early once it holds this many bytes of stored blocks, and fails at four times as many.
 const STEP_BYTES: usize = 8 << 20;
+/// The blocks of an index are expected to stay cached if they fit into the cache divided by this.
+const CACHED_DIVISOR: usize = 4;
 
 /// The runs of one index in one snapshot.
 #[derive(Debug)]
@@ -90,18 +94,48 @@ impl Runs {
         Ok(insertions(&crate::rows::columns::concat(schema, &sum)?)?.into_parts().0)
     }
 
-    async fn search(&self, step: &mut Step<'_>) -> Result<()> {
+    /// Returns whether ranges need more than `blocks_max` blocks that the cache lacks, of sections that are
+    /// too large to stay there. It reads only their fences.
+    pub(super) async fn would_flood_cache(
+        &self,
+        ranges: &[KeyRange],
+        blocks_max: u64,
+    ) -> Result<bool> {
+        let Indexes { cache, sizes, .. } = &*self.indexes;
+        let (mut missing, mut all) = (0, 0);
+        for section in self.sections() {
+            let own = section.ranges(ranges);
+            if own.is_empty() {
+                continue;
+            }
+            let fences = self.fences(&section).await?;
+            let key = |number| CacheKey::Block(section.run.name, fences.offset(number));
+            missing += blocks_of(&fences, own).filter(|at| !cache.contains(&key(*at))).count();
+            all += fences.len() - 1;
+        }
+        let is_large = all * sizes.block_bytes > sizes.cache_bytes / CACHED_DIVISOR;
+        Ok(is_large && missing as u64 > blocks_max)
+    }
+
+    /// Returns the sections of the stored runs.
+    fn sections(&self) -> Vec<Section<'_>> {
         let mut sections = Vec::new();
         for (position, (key, run)) in self.list.iter().enumerate() {
-            match run {
-                Run::InMemory(block) => drop(step.add(block, (position, 0), &mut 0)),
-                Run::Stored(run) => {
-                    let section = |number| Section { key, run, number, age: (position, number) };
-                    let all = (0..run.footer.len() / 2).map(section);
-                    sections.extend(all.filter(|section| !section.ranges(step).is_empty()));
-                }
+            let Run::Stored(run) = run else { continue };
+            let section = |number| Section { key, run, number, age: (position, number) };
+            sections.extend((0..run.footer.len() / 2).map(section));
+        }
+        sections
+    }
+
+    async fn search(&self, step: &mut Step<'_>) -> Result<()> {
+        for (position, (_, run)) in self.list.iter().enumerate() {
+            if let Run::InMemory(block) = run {
+                step.add(block, (position, 0), &mut 0);
             }
         }
+        let mut sections = self.sections();
+        sections.retain(|section| !section.ranges(step.ranges).is_empty());
         // The first sections set a frontier, which excludes most others if the rows were sorted.
         let is_descending = step.is_descending;
         sections.sort_by(|one, other| {
@@ -111,30 +145,22 @@ impl Runs {
             if step.is_beyond(section.first_key(is_descending)) {
                 break;
             }
-            let searched = self.search_section(section, step).boxed().await;
-            // The file may have been deleted or replaced.
-            searched.inspect_err(|_| self.indexes.cache.remove(section.key))?;
+            self.search_section(section, step).boxed().await?;
         }
         Ok(())
     }
 
     async fn search_section(&self, section: &Section<'_>, step: &mut Step<'_>) -> Result<()> {
-        let Section { run, number, age, .. } = *section;
-        let fences = self.block(run, span(&run.footer, 2 * number)).await?;
-        let mut numbers: Vec<Range<usize>> = Vec::new();
-        for range in section.ranges(step) {
-            let Range { start, end } = positions(&fences.keys, 0, range);
-            let first = start.saturating_sub(1).max(numbers.last().map_or(0, |last| last.end));
-            numbers.push(first..end.min(fences.len() - 1).max(first));
-        }
-        let (mut numbers, mut taken) = (numbers.into_iter().flatten(), 0);
+        let fences = self.fences(section).await?;
+        let mut numbers = blocks_of(&fences, section.ranges(step.ranges));
+        let mut taken = 0;
         while let Some(number) = step.next(&mut numbers) {
             // The fence after a block is only a bound of its keys.
             if step.is_beyond(fences.key(number + usize::from(step.is_descending))) {
                 break;
             }
-            let block = self.block(run, span(&fences, number)).await?;
-            if let Some(last) = step.add(&block, age, &mut taken) {
+            let block = self.block(section, span(&fences, number)).await?;
+            if let Some(last) = step.add(&block, section.age, &mut taken) {
                 step.held_bytes += block.memory_bytes();
                 if step.held_bytes > 4 * STEP_BYTES && self.layout.kind == Kind::Keyless {
                     return Err(Error::Invalid(
@@ -148,16 +174,33 @@ impl Runs {
         Ok(())
     }
 
-    async fn block(&self, run: &StoredRun, bytes: Range<u64>) -> Result<Arc<Block>> {
-        let key = CacheKey::Block(run.name, bytes.start);
+    async fn fences(&self, section: &Section<'_>) -> Result<Arc<Block>> {
+        self.block(section, span(&section.run.footer, 2 * section.number)).await
+    }
+
+    async fn block(&self, section: &Section<'_>, bytes: Range<u64>) -> Result<Arc<Block>> {
+        let key = CacheKey::Block(section.run.name, bytes.start);
         if let Some(Run::InMemory(block)) = self.indexes.cache.get(&key) {
             return Ok(block);
         }
         self.fetched_blocks.fetch_add(1, Relaxed);
-        let block = Arc::new(run.read(bytes, &self.layout).boxed().await?);
+        let read = section.run.read(bytes, &self.layout).boxed().await;
+        // The file may have been deleted or replaced.
+        let block = Arc::new(read.inspect_err(|_| self.indexes.cache.remove(section.key))?);
         self.indexes.cache.put(key, Run::InMemory(Arc::clone(&block)), None);
         Ok(block)
     }
+}
+
+/// Returns the ascending numbers of the blocks of a section that may have entries in some ranges.
+fn blocks_of(fences: &Block, ranges: &[KeyRange]) -> Flatten<vec::IntoIter<Range<usize>>> {
+    let mut numbers: Vec<Range<usize>> = Vec::new();
+    for range in ranges {
+        let Range { start, end } = positions(&fences.keys, 0, range);
+        let first = start.saturating_sub(1).max(numbers.last().map_or(0, |last| last.end));
+        numbers.push(first..end.min(fences.len() - 1).max(first));
+    }
+    numbers.into_iter().flatten()
 }
 
 /// Returns the bytes between the offset in a row and that in the next.
@@ -175,8 +218,8 @@ impl Section<'_> {
         self.run.footer.key(2 * self.number + usize::from(is_descending))
     }
 
-    fn ranges<'a>(&self, step: &Step<'a>) -> &'a [KeyRange] {
-        overlapping(step.ranges, self.first_key(false), self.first_key(true))
+    fn ranges<'a>(&self, ranges: &'a [KeyRange]) -> &'a [KeyRange] {
+        overlapping(ranges, self.first_key(false), self.first_key(true))
     }
 }
 

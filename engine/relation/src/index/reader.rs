@@ -35,6 +35,18 @@ impl IndexReader {
         all.map(|runs| runs.fetched_blocks.load(Ordering::Relaxed)).sum()
     }
 
+    /// Returns whether it would fetch more than `blocks_max` blocks that the cache cannot keep. Of a secondary
+    /// index, it considers the rows of the first entries.
+    pub(crate) async fn would_flood_cache(&self, blocks_max: u64) -> Result<bool> {
+        if self.index.would_flood_cache(&self.ranges, blocks_max).await? {
+            return Ok(true);
+        }
+        let Some(primary) = &self.primary else { return Ok(false) };
+        let mut ranges = self.ranges.clone();
+        let entries = self.index.step(&mut ranges, self.is_descending, TARGET_BATCH_ROWS).await?;
+        primary.would_flood_cache(&keys_of(&entries, primary)?, blocks_max).await
+    }
+
     /// Returns whether it has returned all rows.
     pub(crate) fn has_ended(&self) -> bool {
         self.ranges.is_empty()
@@ -57,11 +69,17 @@ impl IndexReader {
     }
 }
 
+/// Returns the keys of the rows that entries of a secondary index belong to.
+fn keys_of(entries: &RecordBatch, primary: &Runs) -> Result<Vec<KeyRange>> {
+    let columns: Vec<_> = (0..primary.layout.sorted).collect();
+    let key = primary.layout.schema.project(&columns).map_err(failed)?;
+    KeyRange::of_values(conform(entries, &Arc::new(key))?.columns())
+}
+
 /// Fetches the row of each entry of a secondary index, unless the row has other values by now.
 async fn current_rows(entries: &RecordBatch, primary: &Runs) -> Result<RecordBatch> {
     let schema = &primary.layout.schema;
-    let key = schema.project(&(0..primary.layout.sorted).collect::<Vec<_>>()).map_err(failed)?;
-    let mut ranges = KeyRange::of_values(conform(entries, &Arc::new(key))?.columns())?;
+    let mut ranges = keys_of(entries, primary)?;
     let mut batches = Vec::new();
     while !ranges.is_empty() {
         batches.push(primary.step(&mut ranges, false, usize::MAX).await?);

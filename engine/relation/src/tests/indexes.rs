@@ -89,6 +89,26 @@ async fn a_reader_counts_the_blocks_that_the_cache_lacks() {
 }
 
 #[tokio::test]
+async fn a_reader_knows_whether_it_would_flood_the_cache() {
+    let relation = numbered(9_000).await;
+    let snapshot = relation.snapshot().await;
+    let sizes = Sizes { block_bytes: 1000, section_bytes: 1 << 20, ..TINY_RUNS };
+    let floods = async |cache_bytes, keys: Vec<i32>| {
+        let indexes = Indexes::with_sizes(&relation.context, Sizes { cache_bytes, ..sizes });
+        let ranges = KeyRange::of_values(&[Arc::new(Int32Array::from(keys))]).unwrap();
+        let reader = indexes.read(&snapshot, &[0], ranges, false).await.unwrap();
+        let floods = reader.would_flood_cache(50).await.unwrap();
+        assert!(reader.fetched_blocks() < 50, "it has read the blocks");
+        floods
+    };
+    let (small, large) = (200_000, 64 << 20);
+    let scattered = || (0..9_000).step_by(90).collect();
+    assert!(floods(small, scattered()).await);
+    assert!(!floods(large, scattered()).await, "the cache can keep the whole index");
+    assert!(!floods(small, (4_000..4_100).collect()).await, "these keys share their blocks");
+}
+
+#[tokio::test]
 async fn a_damaged_run_is_an_error_and_a_deleted_one_is_built_again() {
     let relation = numbered(20).await;
     let snapshot = relation.snapshot().await;
