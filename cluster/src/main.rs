@@ -2,9 +2,14 @@
 
 use std::process::ExitCode;
 
+use rainstorm_allocator::{MiMalloc, start_purging};
+use rainstorm_core::memory::ProcessBudget;
+
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    // The program works without that thread, only more slowly.
+    let _ = start_purging(|| ProcessBudget::global().limit_bytes());
     rainstorm_cluster::cli::main(std::env::args_os())
 }

@@ -9,6 +9,7 @@ use crate::{files_under, no_complaints, root, without_tests};
 /// The directories of all crates. A crate may depend only on those before it.
 const CRATES: &[&str] = &[
     "proto",
+    "cluster/allocator",
     "cluster/base",
     "cluster/net",
     "cluster/raft",
