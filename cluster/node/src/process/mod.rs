@@ -32,6 +32,7 @@ use rainstorm_pgwire::PostgresServer;
 use rainstorm_sdfs as fs;
 use rainstorm_sdfs::{Chunks, Sdfs};
 use rainstorm_sql_service::Master;
+use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -153,15 +154,12 @@ impl Node {
         let Contact { cluster_id, master: first } = listeners.while_joining(search).await?;
         caller.join(cluster_id);
         let own = context::member(&name, &address, identity, &config);
-        let (gossip_thread, socket) = GossipThread::start(socket)
-            .map_err(|error| Error::io("start the gossip thread", error))?;
+        let (gossip_thread, socket) = start_gossip_thread(socket)?;
         let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = route_to_leader(Arc::clone(&members), &caller, &first)?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
-        let mut files =
-            fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };
-        files.cache_bytes = buffer_bytes(files.cache_bytes);
+        let files = files_config(&data, masters, &clock);
         let (files, chunks, repair_task) = open_files(stored, files, &leader).await?;
         let context = Context {
             name,
@@ -339,6 +337,16 @@ impl Node {
         }
         drop(self.data);
     }
+}
+
+fn start_gossip_thread(socket: UdpSocket) -> Result<(GossipThread, UdpSocket), Error> {
+    GossipThread::start(socket).map_err(|error| Error::io("start the gossip thread", error))
+}
+
+fn files_config(data: &DataDirectory, masters: fs::Masters, clock: &ClockRef) -> fs::Config {
+    let mut config = fs::Config { masters: Some(masters), ..fs::Config::of(data, clock.clone()) };
+    config.cache_bytes = buffer_bytes(config.cache_bytes);
+    config
 }
 
 fn monitor(
