@@ -1,6 +1,6 @@
 //! Safe wrappers of the calls of librdkafka that the `rdkafka` crate lacks.
 //!
-//! This is the only crate of the workspace with unsafe code.
+//! They need unsafe code, which the other crates of the engine forbid.
 
 mod epoch;
 mod fetch;
