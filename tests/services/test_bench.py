@@ -18,7 +18,7 @@ import psycopg
 import pytest
 from bench import agreement, compat, report, tpch
 from bench.engines.duckdb import timed_statement
-from bench.measures import MEASURES, delay, tpch_views, worker_cpu
+from bench.measures import MEASURES, checkpoints, delay, tpch_views, worker_cpu
 from bench.measures.pairs import mean_of
 from bench.options import MEASURES as MEASURE_NAMES
 from bench.options import TPCH_QUERIES, command_line, parse_options
@@ -242,6 +242,11 @@ def test_one_run_on_one_worker_serves_all_numbers_of_workers_in_a_round():
     assert four.details.endswith("50 rows per message; 3.0 s per GiB")
     assert eight.failed and "out of memory" in eight.details
     assert mean_of("mean", 1, [four, eight]) == Figure("mean", 1, [2], "of 1 out of 2")
+
+
+def test_the_oldest_listed_checkpoint_counts_with_all_its_state():
+    sizes = [{"state_bytes": 50, "written_bytes": 5}, {"state_bytes": 52, "written_bytes": 7}]
+    assert checkpoints.written_bytes(sizes) == 57
 
 
 def test_cpu_time_is_measured_on_several_workers(measured):

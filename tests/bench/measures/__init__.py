@@ -6,6 +6,7 @@ from ..engines.rainstorm import Runner
 from ..results import Figure
 from . import (
     catalog,
+    checkpoints,
     delay,
     hot_key,
     iceberg,
@@ -30,6 +31,7 @@ from . import (
     timeline,
     tpch_together,
     tpch_views,
+    view_costs,
     views,
     worker_cpu,
 )
@@ -39,7 +41,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "nested-json": ("nested JSON: µs of CPU time per event", json_files.nested),
     "cores": ("rate on two cores over one", scaling.cores),
     "workers": ("rate of two worker processes over one", scaling.workers),
-    "checkpoints": ("rate with a checkpoint each second over none", scaling.checkpoints),
+    "checkpoints": ("a checkpoint each second", checkpoints.measure),
     "memory": ("peak memory in MiB, without spilling", memory.measure),
     "delay": ("delay of an updating result in ms, 99th percentile", delay.measure),
     "hot-key": ("rate with half of the rows on one key over uniform keys", hot_key.measure),
@@ -63,6 +65,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "python": ("functions in Python", python_functions.measure),
     "tpch": ("TPC-H as materialized views", tpch_views.measure),
     "tpch-together": ("all views of TPC-H at once", tpch_together.measure),
+    "view-costs": ("costs of views", view_costs.measure),
     "tables": ("a table after many checkpoints", tables.measure),
     "iceberg": ("Iceberg", iceberg.measure),
     "iceberg-commits": ("Iceberg after many commits", iceberg_commits.measure),

@@ -1,4 +1,4 @@
-"""How the rate over generated events depends on cores, processes, delay, checkpoints and size."""
+"""How the rate over generated events depends on cores, processes, delay and size."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -42,11 +42,6 @@ def relay(rainstorm: Runner) -> Iterator[Figure]:
         figures.append(figure)
         yield figure
     yield mean_of("geometric mean", rainstorm.options.size_of("relay"), figures)
-
-
-def checkpoints(rainstorm: Runner) -> Iterator[Figure]:
-    often, never = (rainstorm.but(checkpoint_interval=it) for it in ("1 s", "0"))
-    return compare("checkpoints", ["q20"], often, never)
 
 
 def subtasks(rainstorm: Runner) -> Iterator[Figure]:
