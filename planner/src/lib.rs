@@ -64,6 +64,7 @@ mod inspect;
 mod interval;
 mod lower;
 mod metadata_columns;
+mod mirrored;
 mod normalize;
 mod options;
 mod parameters;
@@ -94,6 +95,8 @@ pub mod transaction;
 pub mod types;
 #[doc(hidden)]
 pub mod users;
+#[doc(hidden)]
+pub mod verify;
 mod visit;
 mod walk;
 #[doc(hidden)]
@@ -103,7 +106,7 @@ pub use compat::{catalog, script, session, statement, user};
 pub use explain::annotated_graph;
 pub use planner::Planner;
 #[doc(hidden)]
-pub use planner::table_of_generation;
+pub use planner::{Followed, table_of_generation};
 #[doc(hidden)]
 pub use privileges::{Accounts, Audience, Needs};
 #[doc(hidden)]

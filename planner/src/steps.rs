@@ -19,6 +19,7 @@ use crate::settings::ReadSettings;
 use crate::syntax::SecretCommand;
 use crate::transaction::TransactionStep;
 use crate::users::UserCommand;
+use crate::verify::{RowCheck, Verify};
 use crate::write::WritePlan;
 
 /// The variable that tells one run of a script from all others. It is part of the directories that
@@ -160,6 +161,12 @@ pub enum PipelineStep {
     ShowSinks(Vec<String>),
     /// SHOW SOURCES.
     ShowSources,
+    /// FLUSH SOURCE, of the source with this id.
+    FlushSource(String),
+    /// VERIFY.
+    Verify(Arc<Verify>),
+    /// Warns if the table of a new sink has more rows than its relation. Both queries count rows.
+    WarnOfOtherRows(Arc<RowCheck>),
     /// Sets for how long a relation keeps its changes.
     SetHistory(Arc<Definition>, Duration),
     /// Does nothing. The master checks the new function before the script begins.

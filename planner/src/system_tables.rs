@@ -46,7 +46,8 @@ const OF_CLUSTER: [(&str, &str); 14] = [
          settings MAP<STRING, STRING>, build_rows_read BIGINT, build_rows_expected BIGINT"),
     ("rainstorm.view_indexes", "relation STRING, columns ARRAY<STRING>, stored_bytes BIGINT, views ARRAY<STRING>"),
     ("rainstorm.pipelines", "name STRING, kind STRING, state STRING, error STRING, last_error STRING,
-         last_error_at TIMESTAMP(3), warnings ARRAY<ROW(ts TIMESTAMP(3), message STRING)>"),
+         last_error_at TIMESTAMP(3), warnings ARRAY<ROW(ts TIMESTAMP(3), message STRING)>,
+         verify_result STRING, verified_at TIMESTAMP(3), compared_rows BIGINT, differing_rows BIGINT"),
     (SESSIONS, "session_id INT, user_name STRING, protocol STRING, started TIMESTAMP(3), state STRING,
          since TIMESTAMP(3), statement STRING, lock_mode STRING, lock_table STRING, blocked_by INT"),
 ];

@@ -2,7 +2,8 @@
 
     python tests/services/stopped_source.py BINARY tests/compat/ENTRY/source.tar.xz
 
-One table has gained a column, and another has stopped. test_stopped_job.py continues the source.
+One table has gained a column. Another has native types, options and a value that does not fit, and
+waits for a broken view. test_stopped_job.py continues the source.
 """
 
 import sys
@@ -16,22 +17,20 @@ from stopped_postgres_job import main
 TOTAL = "SELECT * FROM total"
 
 
-def states(rainstorm: Rainstorm) -> dict[str, bool]:
-    """Returns whether each table of the source has an error."""
-    return {it["upstream"]: bool(it["error"]) for it in rainstorm.sql("SHOW SOURCES")}
-
-
 def stop_source(postgres: Postgres, rainstorm: Rainstorm) -> None:
     postgres.sql("""CREATE TABLE items (id int PRIMARY KEY, n int);
-        CREATE TABLE changed (LIKE items INCLUDING ALL);
+        CREATE TABLE changed (id int PRIMARY KEY, n int, due date, span interval, hidden int);
+        INSERT INTO changed VALUES (1, 1, 'infinity', '1 day', 1);
         INSERT INTO items SELECT n, n FROM generate_series(1, 20) n""")
     rainstorm.start_cluster()
-    rainstorm.sql(f"""CREATE SOURCE shop {postgres.source()} FOR ALL TABLES;
-        CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM shop.items""")
-    postgres.sql("ALTER TABLE changed ALTER n TYPE text; INSERT INTO changed VALUES (1, 'one')")
+    rainstorm.sql(f"""CREATE SOURCE shop {postgres.source("'types' = 'native'")}
+        FOR TABLES (items, changed WITH ('exclude-columns' = 'hidden'));
+        CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM shop.items;
+        CREATE MATERIALIZED VIEW broken AS SELECT n FROM shop.changed; VERIFY SOURCE shop""")
+    postgres.sql("ALTER TABLE changed DROP n")
     postgres.sql("ALTER TABLE items ADD note text; INSERT INTO items VALUES (21, 90, 'new')")
     wait_until("the view is current", lambda: rainstorm.sql(TOTAL) == [{"n": 300}])
-    wait_until("a table has stopped", lambda: states(rainstorm)["public.changed"])
+    wait_until("a table waits", lambda: "broken" in str(rainstorm.sql("SHOW SOURCES")))
 
 
 if __name__ == "__main__":

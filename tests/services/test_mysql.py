@@ -200,22 +200,19 @@ def test_a_login_checks_the_certificate_and_may_use_a_secret(client, mysql, tmp_
     client.wait_for_same("shop.items", "items")
 
 
-def test_tables_whose_changes_the_log_omits_are_skipped_or_stopped(client, mysql):
+def test_tables_whose_changes_the_log_omits_are_skipped(client, mysql):
     cascade = "FOREIGN KEY (id) REFERENCES items (id) ON DELETE CASCADE"
     mysql.sql(f"""{ITEMS}; CREATE TABLE child (id int, {cascade}); CREATE TABLE later (id int);
-        CREATE TABLE old (id int) ENGINE = MyISAM; CREATE TABLE wide (a text CHARSET utf16);
+        CREATE TABLE old (id int) ENGINE = MyISAM;
         INSERT INTO child VALUES (1); INSERT INTO later VALUES (1)""")
     client.sql(f"CREATE SOURCE shop {mysql.source()} FOR ALL TABLES")
     client.wait_for_state("old", "skipped", "ENGINE = InnoDB")
-    client.wait_for_state("wide", "skipped", "convert it to utf8mb4")
     mysql.sql(f"ALTER TABLE later ADD {cascade}; DELETE FROM items WHERE id = 1")
     client.wait_for_same("shop.items", "items")
+    client.wait_for_rows("SELECT * FROM shop.child UNION ALL SELECT * FROM shop.later", [])
     if tuple(map(int, VERSION.split("."))) >= (9, 6):
-        client.wait_for_rows("SELECT * FROM shop.child UNION ALL SELECT * FROM shop.later", [])
         return
-    client.wait_for_state("child", "skipped", "ON DELETE CASCADE")
-    client.wait_for_state("later", "stopped", "CASCADE")
-    assert "ON DELETE CASCADE" in client.error("ALTER SOURCE shop ADD TABLE child")
+    assert "items" in client.error(f"CREATE SOURCE orphan {mysql.source()} FOR TABLES (child)")
     client.sql(f"CREATE TABLE child (id INT) {mysql.cdc('child')}")
     assert "ON DELETE CASCADE" in client.error("CREATE MATERIALIZED VIEW v AS SELECT * FROM child")
 
@@ -247,31 +244,28 @@ def test_a_source_follows_rows_keys_and_added_columns(client, mysql):
     client.wait_for_rows(lag, [(True,)])
 
 
-def test_an_incompatible_change_stops_one_table_until_it_is_refreshed(client, mysql):
+def test_a_change_that_the_log_does_not_describe_copies_its_table_again(client, mysql):
     mysql.sql(f"{ITEMS}; CREATE TABLE other (id int PRIMARY KEY)")
     client.sql(f"CREATE SOURCE shop {mysql.source()} FOR ALL TABLES")
     client.sql("CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM shop.items")
     update = "UPDATE items SET n = COALESCE(n, 0) + 1"
     swap = "CREATE TABLE new LIKE items; RENAME TABLE items TO old, new TO items"
+    trigger = """CREATE TRIGGER raising AFTER INSERT ON other FOR EACH ROW
+        UPDATE items SET n = n + 1; SET binlog_format = STATEMENT"""
     changes = [
-        (f"ALTER TABLE items DROP n, ADD n int; {update}", "column 'n' was dropped"),
-        (f"ALTER TABLE items MODIFY n bigint; {update}", "column 'n' has another type"),
-        (f"SET binlog_row_image = MINIMAL; {update}", "binlog_row_image"),
-        (f"XA START 'x'; {update}; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'", "XA transaction"),
-        (f"{swap}; INSERT INTO items (id, n) VALUES (9, 99)", "renamed or replaced"),
+        f"ALTER TABLE items DROP n, ADD n int; {update}",
+        f"ALTER TABLE items MODIFY n bigint; {update}",
+        f"SET binlog_row_image = MINIMAL; {update}",
+        f"XA START 'x'; {update}; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'",
+        f"{swap}; INSERT INTO items (id, n) VALUES (9, 99)",
+        f"SET binlog_format = STATEMENT; {update}",
+        trigger,
     ]
-    for number, (change, reason) in enumerate(changes):
+    for number, change in enumerate(changes):
         mysql.sql(f"{change}; SET binlog_row_image = FULL; INSERT INTO other VALUES ({number})")
-        client.wait_for_state("items", "stopped", reason)
-        client.wait_for_same("shop.other", "other")
-        client.sql("ALTER SOURCE shop REFRESH TABLE items")
-        client.wait_for_rows("SELECT * FROM total", mysql.sql("SELECT SUM(n) FROM items"))
-    # The log does not say which tables a statement has changed.
-    mysql.sql(f"SET binlog_format = STATEMENT; {update}")
-    for table in ("items", "other"):
-        client.wait_for_state(table, "stopped", "binlog_format")
-    client.sql("ALTER SOURCE shop REFRESH")
-    client.wait_for_rows("SELECT * FROM total", [(100,)])
+        client.sql("FLUSH SOURCE shop")
+        assert client.sql("SELECT * FROM total") == mysql.sql("SELECT SUM(n) FROM items"), change
+        assert client.sql("SELECT COUNT(*) FROM shop.other") == [(number + 1,)]
 
 
 def test_a_table_has_metadata_rejects_rows_and_fails_on_truncate(client, mysql):

@@ -6,8 +6,9 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from database import Database, running, subscribe
+from database import running, subscribe
 from host import wait_until
+from mirror import Mirrored
 from transfers import Upstream, run_transfers
 
 FAST = "FRESHNESS = INTERVAL '0.1' SECOND"
@@ -25,48 +26,21 @@ TABLES = ("customers", "orders", "visits")
 SPENT = "SELECT customer, SUM(amount) AS spent FROM {}orders GROUP BY customer"
 
 
-class Mirror:
-    """A cluster of one master and one worker, whose source `shop` mirrors a server."""
-
-    def __init__(self, postgres, rainstorm):
-        self.postgres, self.rainstorm = postgres, rainstorm
-        self.database = Database(rainstorm)
-        self.connection = self.database.connect()
-
-    def sql(self, text):
-        cursor = self.connection.execute(text)
-        return list(cursor) if cursor.description else []
-
-    def error(self, text):
-        with pytest.raises(psycopg.Error) as raised:
-            self.sql(text)
-        return str(raised.value)
-
-    def warnings(self, text):
-        notices = []
-
-        def note(notice):
-            notices.append(notice.message_primary)
-
-        self.connection.add_notice_handler(note)
-        self.sql(text)
-        self.connection.remove_notice_handler(note)
-        return "\n".join(notices)
-
+class Mirror(Mirrored):
     def create(self, tables="ALL TABLES", more="", user="postgres"):
-        self.sql(f"CREATE SOURCE shop {self.postgres.source(more, user)} FOR {tables}")
+        self.sql(f"CREATE SOURCE shop {self.server.source(more, user)} FOR {tables}")
 
     def status(self, table):
         """Returns the state, the copied rows, the estimate and the error of a table."""
         rows = self.sql("SHOW SOURCES")
-        return next((row[3:] for row in rows if row[2] == f"public.{table}"), (None,) * 4)
+        return next((row[3:7] for row in rows if row[2] == f"public.{table}"), (None,) * 4)
 
     def await_state(self, table, state):
         wait_until(f"{table} is {state}", lambda: self.status(table)[0] == state)
         return self.status(table)[3]
 
     def await_rows(self, query, upstream):
-        expected = Counter(map(repr, self.postgres.sql(upstream)))
+        expected = Counter(map(repr, self.server.sql(upstream)))
         wait_until(query, lambda: Counter(map(repr, self.sql(query))) == expected)
 
     def await_tables(self, *tables):
@@ -74,21 +48,16 @@ class Mirror:
             self.await_rows(f"SELECT * FROM shop.{table}", f"SELECT * FROM {table}")
 
     def published(self):
-        return {
-            name for (name,) in self.postgres.sql("SELECT tablename FROM pg_publication_tables")
-        }
+        return {name for (name,) in self.server.sql("SELECT tablename FROM pg_publication_tables")}
 
     def count(self, catalog):
-        return self.postgres.sql(f"SELECT count(*) FROM {catalog}")[0][0]
+        return self.server.sql(f"SELECT count(*) FROM {catalog}")[0][0]
 
     def restart(self):
         self.close()
         self.rainstorm.close()
         self.database.start()
         self.connection = self.database.connect()
-
-    def close(self):
-        self.connection.close()
 
 
 @pytest.fixture
@@ -108,6 +77,8 @@ def test_one_slot_mirrors_the_tables_that_can_be_published(postgres, mirror):
     assert mirror.sql("SELECT COUNT(*) FROM shop.orders") == [(20,)]
     assert mirror.published() == set(TABLES)
     assert mirror.status("cache")[0] == "skipped"
+    retained, limit = next(row[7:] for row in mirror.sql("SHOW SOURCES") if row[3] == "running")
+    assert retained >= 0 and "max_slot_wal_keep_size" in limit
     assert "ALTER TABLE public.heap REPLICA IDENTITY FULL" in mirror.status("heap")[3]
 
     mirror.sql(f"CREATE MATERIALIZED VIEW spent {FAST} AS {SPENT.format('shop.')}")
@@ -270,7 +241,7 @@ def test_added_columns_appear_and_views_keep_theirs(postgres, mirror):
     await_all()
 
 
-def test_an_incompatible_change_stops_one_table_until_it_is_refreshed(postgres, mirror):
+def test_only_a_change_that_breaks_a_view_waits_for_a_person(postgres, mirror):
     mirror.create()
     mirror.sql(f"CREATE MATERIALIZED VIEW spent {FAST} AS {SPENT.format('shop.')}")
     mirror.sql(f"CREATE MATERIALIZED VIEW names {FAST} AS SELECT name FROM shop.customers")
@@ -286,17 +257,6 @@ def test_an_incompatible_change_stops_one_table_until_it_is_refreshed(postgres, 
         wait_until("the subscriber has the rows", lambda: len(changes) == 5)
         postgres.sql("""ALTER TABLE orders ALTER id TYPE bigint;
             UPDATE orders SET amount = amount + 1 WHERE id = 5""")
-        error = mirror.await_state("orders", "stopped")
-        assert "column 'id' has another type" in error
-        assert "REFRESH TABLE" in error
-        for relation in ("shop.orders", "spent"):
-            assert "column 'id' has another type" in mirror.warnings(f"SELECT * FROM {relation}")
-        wait_until("orders is not published", lambda: "orders" not in mirror.published())
-        postgres.sql("UPDATE customers SET name = 'x' WHERE id = 1")
-        mirror.await_rows("SELECT * FROM names", "SELECT name FROM customers")
-        assert "'spent' is behind" in mirror.error("SELECT * FROM spent, names")
-
-        mirror.sql("ALTER SOURCE shop REFRESH TABLE orders")
         mirror.await_rows("SELECT * FROM spent", SPENT.format(""))
         wait_until("the subscriber has the difference", lambda: len(changes) >= 7)
     assert [(kind[0], *row) for kind, *row in changes[5:]] == [
@@ -304,10 +264,14 @@ def test_an_incompatible_change_stops_one_table_until_it_is_refreshed(postgres, 
         ("+", "1", "51.00"),
     ]
 
-    postgres.sql("ALTER TABLE customers DROP name")
-    mirror.await_state("customers", "stopped")
+    postgres.sql("ALTER TABLE customers RENAME name TO title; UPDATE customers SET title = 'x'")
+    assert "names" in mirror.await_state("customers", "stopped")
     assert "names" in mirror.error("ALTER SOURCE shop REFRESH TABLE customers")
-    mirror.sql("DROP MATERIALIZED VIEW names; ALTER SOURCE shop REFRESH TABLE customers")
+    assert "has stopped" in mirror.warnings("SELECT * FROM names")
+    postgres.sql("UPDATE orders SET amount = 7")
+    mirror.await_rows("SELECT * FROM spent", SPENT.format(""))
+    mirror.sql("CREATE OR REPLACE MATERIALIZED VIEW names AS SELECT title FROM shop.customers")
+    mirror.assert_same("SELECT title FROM customers", "SELECT * FROM names")
     mirror.await_tables(*TABLES)
 
 
@@ -370,19 +334,6 @@ def test_a_table_that_blocks_writes_is_unpublished_once_its_lock_is_free(postgre
     mirror.restart()
     postgres.start()
     wait_until("customers is not published", lambda: mirror.published() == {"orders"})
-
-
-def test_a_number_that_would_be_rounded_stops_its_table(postgres, mirror):
-    postgres.sql("""CREATE TABLE rates (id int PRIMARY KEY, rate numeric);
-        INSERT INTO rates VALUES (1, 1 / 3.0)""")
-    error = mirror.error(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
-    assert "column 'rate' of public.rates has the value '0.33333333333333333333'" in error
-    postgres.sql("UPDATE rates SET rate = 0.25")
-    mirror.sql("ALTER SOURCE shop REFRESH TABLE rates")
-    mirror.await_rows("SELECT CAST(rate AS DOUBLE) FROM shop.rates", "SELECT 0.25::float8")
-    postgres.sql("UPDATE rates SET rate = 1e-19")
-    assert "does not fit DECIMAL(38, 18)" in mirror.await_state("rates", "stopped")
-    mirror.await_state("orders", "running")
 
 
 def test_a_huge_transaction_spills_and_needs_no_new_copy(postgres, mirror):

@@ -16,7 +16,7 @@ from postgres import postgres_server
 from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
 from stopped_job import create_topics, send_events, send_price, wait_for_total
 from stopped_postgres_job import SETTINGS, wait_for_copy
-from stopped_source import TOTAL, states
+from stopped_source import TOTAL
 from stopped_view import LOG_FILES
 
 
@@ -67,9 +67,30 @@ def test_a_stopped_postgres_job_keeps_its_rows_and_its_slot(rainstorm, entry):
         assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")
 
 
+def check_stopped_table(rainstorm, postgres):
+    rainstorm.sql("FLUSH SOURCE shop")
+    assert rainstorm.sql("SELECT * FROM shop.changed") == [{"id": 1, "n": "one"}]
+
+
+def check_waiting_table(rainstorm, postgres):
+    verified = "SELECT verify_result FROM rainstorm.pipelines WHERE name = 'shop'"
+    assert rainstorm.sql(verified) == [{"verify_result": "equal"}]
+    rainstorm.sql("DROP MATERIALIZED VIEW broken; FLUSH SOURCE shop")
+    assert "infinity" in str(rainstorm.sql("SHOW SOURCES"))
+    postgres.sql("UPDATE changed SET due = '2030-01-01'")
+    rainstorm.sql("FLUSH SOURCE shop")
+    assert "infinity" not in str(rainstorm.sql("SHOW SOURCES"))
+    [row] = rainstorm.sql("SELECT * FROM shop.changed WHERE span = INTERVAL '24' HOUR")
+    assert list(row) == ["id", "due", "span"]
+
+
 @pytest.mark.xdist_group("port 19432")
-def test_a_stopped_source_continues_from_its_position(rainstorm):
-    archive = HERE.parent / "compat" / "0.3.0-pipeline" / "source.tar.xz"
+@pytest.mark.parametrize(
+    ("entry", "check"),
+    [("0.3.0-pipeline", check_stopped_table), ("0.4.0-objects", check_waiting_table)],
+)
+def test_a_stopped_source_continues_from_its_position(rainstorm, entry, check):
+    archive = HERE.parent / "compat" / entry / "source.tar.xz"
     subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
     (rainstorm.directory / "m1" / "original").unlink()
     with postgres_server(*SETTINGS, stored=rainstorm.directory / "postgres") as postgres:
@@ -77,9 +98,7 @@ def test_a_stopped_source_continues_from_its_position(rainstorm):
         rainstorm.start_cluster()
         wait_until("the view is current", lambda: rainstorm.sql(TOTAL) == [{"n": 245}])
         assert rainstorm.sql("SELECT note FROM shop.items WHERE id = 21") == [{"note": "new"}]
-        assert states(rainstorm) == {"public.changed": True, "public.items": False}
-        rainstorm.sql("ALTER SOURCE shop REFRESH TABLE changed")
-        assert rainstorm.sql("SELECT * FROM shop.changed") == [{"id": 1, "n": "one"}]
+        check(rainstorm, postgres)
         rainstorm.sql("DROP SOURCE shop CASCADE")
         assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")
 

@@ -61,6 +61,44 @@ pub struct Warning {
     pub at_ms: TimestampMs,
 }
 
+/// What VERIFY has found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// No row differs.
+    Equal,
+    /// Rows have differed, and have been corrected.
+    Repaired,
+    /// Rows may rightly differ.
+    Unverifiable,
+    /// Rows differ.
+    Different,
+}
+
+impl Verdict {
+    /// All verdicts as users see them, from the best to the worst.
+    pub const NAMES: [&str; 4] = ["equal", "repaired", "cannot be verified", "different"];
+
+    /// Returns the verdict as users see it.
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+}
+
+/// The result of a VERIFY.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Verification {
+    /// For a source, the worst verdict of its tables.
+    pub verdict: Verdict,
+    /// The number of rows that the object should have.
+    pub compared_rows: u64,
+    /// The number of rows that only one side has.
+    pub differing_rows: u64,
+    /// When it ended.
+    pub at_ms: TimestampMs,
+}
+
 /// The content of an object's file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -71,6 +109,8 @@ pub struct Record {
     is_resolved: bool,
     /// Oldest first.
     warnings: Vec<Warning>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    verification: Option<Verification>,
 }
 
 impl Record {
@@ -110,7 +150,13 @@ impl Default for Status {
     fn default() -> Self {
         let version = FORMAT.version();
         Self {
-            record: Record { version, error: None, is_resolved: false, warnings: Vec::new() },
+            record: Record {
+                version,
+                error: None,
+                is_resolved: false,
+                warnings: Vec::new(),
+                verification: None,
+            },
             has_outcome: false,
             unstored: Unstored::Nothing,
             written_at: Instant::MIN,
@@ -148,6 +194,20 @@ impl Status {
         for warning in own.record.warnings {
             self.warn(warning);
         }
+        if let Some(verification) = own.record.verification {
+            self.note_verification(verification);
+        }
+    }
+
+    /// Returns the result of the last VERIFY.
+    pub fn verification(&self) -> Option<Verification> {
+        self.record.verification
+    }
+
+    /// Notes the result of a VERIFY.
+    pub fn note_verification(&mut self, verification: Verification) {
+        self.record.verification = Some(verification);
+        self.unstored = Unstored::News;
     }
 
     /// Notes an error. One that persists keeps its time.

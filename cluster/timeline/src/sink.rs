@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use rainstorm_base::sync::lock;
 use rainstorm_core::connector::maintenance::{
@@ -145,6 +146,10 @@ impl Sink for TimelineSink {
         is_exact: bool,
     ) -> Result<()> {
         self.files.start(job, generation, snapshot, is_exact).await
+    }
+
+    async fn as_stored(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        self.files.as_stored(rows).await
     }
 
     fn committer(&self) -> Option<&dyn outbox::TableCommitter> {

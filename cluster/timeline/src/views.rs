@@ -273,6 +273,14 @@ impl Timeline {
         });
     }
 
+    /// Makes a view take no further changes once it has reached a timestamp, or with `None` lets it continue.
+    #[doc(hidden)]
+    pub fn pause_at(&self, url: &str, at: Option<Timestamp>) {
+        if let Ok(id) = self.with(url, |view| view.id) {
+            self.change(|shared| shared.state.schedule.pause_at(id, at));
+        }
+    }
+
     /// Sets whether a view has failed or is suspended, so that readers do not wait for it.
     pub fn set_down(&self, url: &str, is_down: bool) {
         let is_down = is_down || self.why_broken(url).is_some();

@@ -20,9 +20,9 @@ pub use self::definition::{
     AddedColumn, Attributes, CATALOG_NAME, CATALOG_TABLE, CatalogTable, Column, ColumnKind,
     Constraints, Draft, ExternalCatalog, ExternalTables, FunctionDefinition, GenerationId,
     Identity, Index, KeyValue, Layout, Materialization, MaterializedView, Metadata, Mirror,
-    NextLayout, PinnedColumns, ROW_ID, Relation, RelationKind, RenamedInput, SharedSource,
-    SinkTarget, TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails,
-    default_clauses, has_upserts, input_function, lines_sink_of, metadata_sql, sink_of,
+    NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, Relation, RelationKind, RenamedInput,
+    SharedSource, SinkTarget, TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails,
+    Waiting, default_clauses, has_upserts, input_function, lines_sink_of, metadata_sql, sink_of,
     stored_sink_of, text_sql, undeclared,
 };
 pub use self::names::{

@@ -13,8 +13,8 @@ use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
-    PipelineCommand, Replacement, Show, Statement, TableCommand, TableName, Verb, ViewCommand,
-    Write,
+    PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName, Verb,
+    ViewCommand, Write,
 };
 use crate::transaction::{LockMode, TransactionCommand};
 use crate::users::{Role, UserCommand};
@@ -292,12 +292,20 @@ impl Rights<'_> {
                 check_name(&[&create.from])?;
                 check_options(&create.options)
             }
-            PipelineCommand::Source(source, _) => {
+            PipelineCommand::Verify { name, is_sink: false, .. } => {
+                self.check_owns(name)?;
+                self.check_privilege(name, Privilege::Select)
+            }
+            // It shows rows that others have written to the external table.
+            PipelineCommand::Verify { name, .. } => Err(only_admins(name.span, "verify sinks")),
+            PipelineCommand::Source(source, command) if *command != SourceCommand::Flush => {
                 Err(only_admins(source.name.span, "manage sources"))
             }
             PipelineCommand::ShowSources => Err(only_admins(Span::empty(), "list sources")),
             // The leader knows whose session it is.
-            PipelineCommand::ShowSinks | PipelineCommand::TerminateSession(_) => Ok(()),
+            PipelineCommand::ShowSinks
+            | PipelineCommand::TerminateSession(_)
+            | PipelineCommand::Source(..) => Ok(()),
         }
     }
 

@@ -114,6 +114,10 @@ pub(crate) fn bind_scanning(
     if context.is_postgres() {
         plan = inherited_order::inherit_order(plan, order)?;
     }
+    // A view is examined when it is defined.
+    if !context.session.settings.is_view() {
+        crate::mirrored::examine(&plan);
+    }
     finish(context, plan)
 }
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_base::ids::unique_id;
-use rainstorm_catalog::{Catalog, Layout, Materialization, MaterializedView, ROW_ID, Relation};
+use rainstorm_catalog::{Catalog, Materialization, MaterializedView, ROW_ID, Relation};
 use rainstorm_core::connector::SINK_PARALLELISM;
 use rainstorm_core::connector::files::ALLOW_EMPTY;
+use rainstorm_core::connector::upstream::ColumnDetails;
 use rainstorm_core::graph::{ChangelogMode, ScanRequest};
 use rainstorm_functions::holds_floats;
 use sqlparser::ast::{Ident, Query};
@@ -17,7 +18,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
-use crate::bind::RowOrder;
+use crate::bind::{RowOrder, bind_query};
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::inspect::describe;
@@ -26,7 +27,7 @@ use crate::resolve::{resolve_query, resolve_result};
 use crate::settings::{Settings, TimelineUse};
 use crate::steps::Step;
 use crate::syntax::{CreateMode, CreateTable, CreateView, Statement};
-use crate::{infer, privileges, query};
+use crate::{infer, mirrored, privileges, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
 /// How many hexadecimal digits tell a view from others of its name.
@@ -71,7 +72,11 @@ impl Definer<'_> {
             // Its jobs are planned without its owner.
             Settings::add_view_barriers(&mut record.settings);
         }
-        record.followed = followed(&recording.catalog.inherited_in_use(), &session.settings)?;
+        let used = recording.catalog.inherited_in_use();
+        record.followed = followed(&used, &session.settings)?;
+        let has_details = used.tables().any(|table| !table.attributes.details.is_empty());
+        let bound = has_details.then(|| bind_query(context, &resolved).ok()).flatten();
+        let details = bound.as_ref().map(mirrored::examine).unwrap_or_default();
 
         let mut definitions = session.recording().catalog.inherited().catalog().cloned();
         let following = definitions.get_or_insert_default();
@@ -87,6 +92,9 @@ impl Definer<'_> {
         let unchecked = Definer { checked: false, ..*self };
         let mut table =
             unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
+        let details = table.columns.iter().map(|column| column.name.clone()).zip(details);
+        table.attributes.details =
+            details.filter(|(_, own)| *own != ColumnDetails::default()).collect();
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
         let mut view = MaterializedView::new(table, create.query_sql.clone(), record);
@@ -94,12 +102,12 @@ impl Definer<'_> {
         Ok(view)
     }
 
-    /// Returns the layout that a view would get if it were created now.
-    pub(crate) fn layout_of(
+    /// Returns the definition that a view would get if it were created now.
+    pub(crate) fn defined_again(
         &self,
         session: &Session,
         view: &MaterializedView,
-    ) -> Result<Layout, SqlErrors> {
+    ) -> Result<MaterializedView, SqlErrors> {
         let MaterializedView { table, query: text, record } = view;
         let settings = Settings::of_view(&record.settings, session.settings.timeline());
         let mut session =
@@ -120,7 +128,7 @@ impl Definer<'_> {
             query_sql: text.clone(),
             comment: None,
         };
-        Ok(self.define_materialized(&session, &create, Some(record.freshness()))?.layout())
+        self.define_materialized(&session, &create, Some(record.freshness()))
     }
 
     fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::InferredTable;
-use rainstorm_core::connector::upstream::{Listed, RemoteName};
+use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
 use rainstorm_core::graph::JobGraph;
 use sqlparser::tokenizer::Span;
@@ -66,7 +66,7 @@ pub trait Inference {
     fn remote_tables(
         &self,
         _source: &SharedSource,
-        _names: Option<&[RemoteName]>,
+        _names: Option<&[(RemoteName, Selection)]>,
     ) -> rainstorm_core::Result<Vec<Listed>> {
         Err(rainstorm_core::Error::Invalid("a source needs a cluster".to_owned()))
     }
@@ -174,7 +174,7 @@ pub(crate) fn is_written_by_jobs(options: &BTreeMap<String, String>) -> Result<b
 /// See [`Inference::remote_tables`]. The error has no position.
 pub(crate) fn remote_tables(
     source: &SharedSource,
-    names: Option<&[RemoteName]>,
+    names: Option<&[(RemoteName, Selection)]>,
 ) -> Result<Vec<Listed>, SqlError> {
     let inference = with_state(|state| Some(Rc::clone(&state.inference)));
     let listed = inference.map_or_else(

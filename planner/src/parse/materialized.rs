@@ -217,8 +217,4 @@ impl StatementParser<'_> {
         }
         self.parse_name_filter(statement(ViewCommand::Show))
     }
-
-    pub(super) fn flush() -> Statement {
-        statement(ViewCommand::Flush)
-    }
 }

@@ -88,8 +88,13 @@ impl StatementParser<'_> {
             })
         } else if self.accept("SET") {
             SourceCommand::Set(self.parse_options()?)
+        } else if self.accept("ALTER") {
+            self.expect("TABLE")?;
+            let table = self.parse_name()?;
+            self.expect("SET")?;
+            SourceCommand::SetTable(table, self.parse_options()?)
         } else {
-            let expected = "ADD TABLE, DROP TABLE, REFRESH TABLE or SET";
+            let expected = "ADD TABLE, ALTER TABLE, DROP TABLE, REFRESH TABLE or SET";
             return Ok(self.parser.expected(expected, self.parser.peek_token())?);
         };
         Ok(statement(PipelineCommand::Source(source, command)))
@@ -98,6 +103,37 @@ impl StatementParser<'_> {
     pub(super) fn parse_drop_source(&mut self) -> Result<Statement, SqlError> {
         let source = self.parse_table_name()?;
         Ok(statement(PipelineCommand::Source(source, SourceCommand::Drop(self.parse_cascade()))))
+    }
+
+    pub(super) fn parse_flush(&mut self) -> Result<Statement, SqlError> {
+        if !self.accept("SOURCE") {
+            return Ok(Statement::Materialized(Box::new(ViewCommand::Flush)));
+        }
+        Ok(statement(PipelineCommand::Source(self.parse_table_name()?, SourceCommand::Flush)))
+    }
+
+    pub(super) fn parse_verify(&mut self) -> Result<Statement, SqlError> {
+        if self.accept("SOURCE") {
+            let source = self.parse_table_name()?;
+            return Ok(statement(PipelineCommand::Source(
+                source,
+                SourceCommand::Verify(self.accept("REPAIR")),
+            )));
+        }
+        let is_sink = self.accept("SINK");
+        if !is_sink {
+            if !self.accept("MATERIALIZED") {
+                return Ok(self
+                    .parser
+                    .expected("SOURCE, MATERIALIZED VIEW or SINK", self.parser.peek_token())?);
+            }
+            self.expect("VIEW")?;
+        }
+        Ok(statement(PipelineCommand::Verify {
+            name: self.parse_name()?,
+            is_sink,
+            repairs: self.accept("REPAIR"),
+        }))
     }
 
     /// Parses what follows SHOW, if it is about drafts, sinks or sources.
@@ -140,7 +176,8 @@ impl StatementParser<'_> {
             first
         };
         let alias = self.accept("AS").then(|| self.parser.parse_identifier()).transpose()?;
-        Ok(RemoteTable { schema, name, alias })
+        let options = if self.accept("WITH") { self.parse_options()? } else { Vec::new() };
+        Ok(RemoteTable { options, schema, name, alias })
     }
 
     /// Parses TABLE or TABLES and a list, which may be in parentheses.

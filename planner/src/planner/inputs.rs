@@ -19,7 +19,7 @@ use crate::syntax::Statement;
 use crate::types::identifier_sql;
 use crate::{parse, privileges, query};
 
-fn session_of(catalog: &Catalog) -> Session {
+pub(super) fn session_of(catalog: &Catalog) -> Session {
     let mut session = Session { catalog: catalog.clone(), ..Session::default() };
     session.settings.use_timeline(TimelineUse::Reads);
     session
@@ -36,15 +36,18 @@ impl Planner {
         ScriptPlanner::new(self, Session::default(), "/").with_version(catalog, table)
     }
 
-    /// Returns the columns of a table that its materialized views read.
+    /// Returns the columns of a table that a materialized view or a sink reads.
     #[doc(hidden)]
     #[must_use]
-    pub fn columns_in_use(&self, catalog: &Catalog, table: &TableDefinition) -> BTreeSet<String> {
-        let (planner, session) =
-            (ScriptPlanner::new(self, Session::default(), "/"), session_of(catalog));
-        let views = catalog.views_using(Namespace::Relation, &table.name);
-        let jobs = views.iter().filter_map(|view| planner.job_of(&session, view).ok());
-        jobs.flat_map(|job| columns_read(&job.graph, table)).collect()
+    pub fn columns_read_by(
+        &self,
+        catalog: &Catalog,
+        view: &MaterializedView,
+        table: &TableDefinition,
+    ) -> BTreeSet<String> {
+        let job =
+            ScriptPlanner::new(self, Session::default(), "/").job_of(&session_of(catalog), view);
+        job.map(|job| columns_read(&job.graph, table)).unwrap_or_default()
     }
 }
 
@@ -55,9 +58,26 @@ impl ScriptPlanner<'_> {
         catalog: &Catalog,
         table: TableDefinition,
     ) -> Result<Catalog, SqlError> {
-        let _others = privileges::unrestricted();
-        let (before, name) = (session_of(catalog), table.name.clone());
+        let name = table.name.clone();
         let mut after = session_of(&self.with_input(catalog, table)?);
+        match self.keep_plain_views(&session_of(catalog), &mut after, &name).first() {
+            Some((view, cause)) => {
+                Err(refusal(&name, &format!("view '{view}' would break: {cause}")))
+            }
+            None => Ok(after.catalog),
+        }
+    }
+
+    /// Makes the plain views of a changed relation keep their columns. Returns the names of those that
+    /// cannot, each with the cause.
+    pub(super) fn keep_plain_views(
+        &self,
+        before: &Session,
+        after: &mut Session,
+        name: &str,
+    ) -> Vec<(String, String)> {
+        let _others = privileges::unrestricted();
+        let mut broken = Vec::new();
         let columns = |session: &Session, view: &ViewDefinition| {
             let schema = query::view_schema(
                 QueryContext { session, ..self.context() },
@@ -66,18 +86,18 @@ impl ScriptPlanner<'_> {
             )?;
             Ok::<Vec<_>, _>(schema.fields().iter().map(|field| field.name().clone()).collect())
         };
-        let mut dependents = self.definer(true).dependents(&before, Dependency::Relation(&name));
-        dependents.sort_by_key(|view| catalog.id(Namespace::Relation, view.name()));
+        let mut dependents = self.definer(true).dependents(before, Dependency::Relation(name));
+        dependents.sort_by_key(|view| before.catalog.id(Namespace::Relation, view.name()));
         for dependent in dependents {
             let Relation::View(view) = dependent else { continue };
-            let Ok(wanted) = columns(&before, &view) else { continue };
-            if columns(&after, &view).is_ok_and(|now| now == wanted) {
+            let Ok(wanted) = columns(before, &view) else { continue };
+            if columns(after, &view).is_ok_and(|now| now == wanted) {
                 continue;
             }
             let bare = ViewDefinition { columns: Vec::new(), ..(*view).clone() };
-            let kept = columns(&before, &bare).ok().and_then(|own| with_columns(&view, &own));
+            let kept = columns(before, &bare).ok().and_then(|own| with_columns(&view, &own));
             let errors: crate::error::SqlErrors =
-                match kept.map(|kept| (columns(&after, &kept), kept)) {
+                match kept.map(|kept| (columns(after, &kept), kept)) {
                     Some((Ok(_), kept)) => {
                         after.catalog.put_relation(Relation::View(Arc::new(kept)));
                         continue;
@@ -86,9 +106,9 @@ impl ScriptPlanner<'_> {
                     None => continue,
                 };
             let cause = errors.0.first().map_or("", |error| &error.message);
-            return Err(refusal(&name, &format!("view '{}' would break: {cause}", view.name)));
+            broken.push((view.name.clone(), cause.to_owned()));
         }
-        Ok(after.catalog)
+        broken
     }
 
     /// Returns the catalog with another definition of a table or a view, if each of its materialized
@@ -96,11 +116,26 @@ impl ScriptPlanner<'_> {
     pub(super) fn with_input(
         &self,
         catalog: &Catalog,
-        mut table: TableDefinition,
+        table: TableDefinition,
     ) -> Result<Catalog, SqlError> {
+        let name = table.name.clone();
+        let (after, problems) = self.problems_with(catalog, table);
+        match problems.first() {
+            Some((view, problem)) => Err(refusal(&name, &format!("{view} {problem}"))),
+            None => Ok(after.catalog),
+        }
+    }
+
+    /// Returns a session with another definition of a table or a view, and the materialized views that
+    /// cannot continue with it, each with the reason.
+    pub(super) fn problems_with(
+        &self,
+        catalog: &Catalog,
+        mut table: TableDefinition,
+    ) -> (Session, Vec<(MaterializedView, String)>) {
         let _others = privileges::unrestricted();
         let (before, mut after) = (session_of(catalog), session_of(catalog));
-        let Some(old) = catalog.exact_table(&table.name) else { return Ok(after.catalog) };
+        let Some(old) = catalog.exact_table(&table.name) else { return (after, Vec::new()) };
         let put = |session: &mut Session, table: &TableDefinition| {
             session.catalog.put_relation(Relation::Table(Arc::new(table.clone())));
         };
@@ -112,13 +147,12 @@ impl ScriptPlanner<'_> {
         views.retain(|(job, view)| job.is_some() || self.job_of(&after, view).is_err());
         table.pin_columns(old, views.iter().map(|(_, view)| view.record.id.clone()).collect());
         put(&mut after, &table);
-        for (job, view) in &views {
-            let Some(job) = job else { continue };
-            if let Some(problem) = self.problem_of(view, &job.graph, [old, &table], &after) {
-                return Err(refusal(&table.name, &format!("{view} {problem}")));
-            }
-        }
-        Ok(after.catalog)
+        let problems = views.into_iter().filter_map(|(job, view)| {
+            let problem = self.problem_of(&view, &job?.graph, [old, &table], &after)?;
+            Some((view, problem))
+        });
+        let problems = problems.collect();
+        (after, problems)
     }
 
     /// Says why a view with this graph cannot continue over a new definition of its input, if it cannot.
@@ -132,7 +166,9 @@ impl ScriptPlanner<'_> {
         let (stored_old, stored_new) = (old.stored(), new.stored());
         for name in columns_read(graph, &stored_old) {
             let type_in = |table: &TableDefinition| {
-                Some(table.columns.iter().find(|column| column.name == name)?.data_type.clone())
+                let column = table.columns.iter().find(|column| column.name == name)?;
+                let is_logical = table.mirror().is_some() && column.is_logical();
+                Some((column.data_type.clone(), is_logical.then(|| column.declared.clone())))
             };
             match type_in(&stored_new) {
                 None if name == ROW_ID => return Some("relies on its key".to_owned()),

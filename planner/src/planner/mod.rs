@@ -7,6 +7,7 @@ mod check;
 mod directories;
 mod explain;
 mod external;
+mod follow;
 mod grants;
 mod indexes;
 mod inputs;
@@ -25,6 +26,7 @@ mod subscriptions;
 mod tables;
 mod transactions;
 mod uncommitted;
+mod verify;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -43,6 +45,7 @@ use crate::bind::RowOrder;
 use crate::context::{QueryContext, Session};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::mirrored;
 use crate::parse::names::Qualified;
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
@@ -61,6 +64,7 @@ use crate::{stored, transaction};
 /// RESET.
 const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
+pub use self::follow::Followed;
 pub use self::sources::table_of_generation;
 
 /// Plans SQL scripts. The [crate documentation](crate) has an example.
@@ -145,7 +149,7 @@ impl Planner {
                     run.push(Step::Warning { message });
                 }
                 (run.search_path().apply(statement, qualified))
-                    .and_then(|it| run.authorized_statement(&it))
+                    .and_then(|it| run.examined_statement(&it))
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }
             run.finish()
@@ -265,6 +269,20 @@ impl<'a> ScriptPlanner<'a> {
             functions: &self.planner.functions,
             base_directory: Some(self.base_directory),
         }
+    }
+
+    /// Plans a statement of the script, after the warnings about the mirrored columns that it uses.
+    fn examined_statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
+        self.serve_waiting_tables(&parsed.statement);
+        mirrored::take_warnings();
+        let first = self.steps.len();
+        self.authorized_statement(parsed)?;
+        let own = self.steps.split_off(first.min(self.steps.len()));
+        for message in mirrored::take_warnings() {
+            self.push(Step::Warning { message });
+        }
+        self.steps.extend(own);
+        Ok(())
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {

@@ -99,7 +99,7 @@ impl ScriptPlanner<'_> {
         if view.table.is_sink() {
             return self.job_of(rebuilt, view).map(|_| None);
         }
-        let layout = self.definer(true).layout_of(rebuilt, view)?;
+        let layout = self.definer(true).defined_again(rebuilt, view)?.layout();
         let unbuilt = self.unbuilt.get(&view.record.id).and_then(MaterializedView::of);
         let Materialization { build, served, .. } = unbuilt.as_ref().unwrap_or(view).record;
         let first = match unbuilt {

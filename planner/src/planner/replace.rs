@@ -115,6 +115,9 @@ impl ScriptPlanner<'_> {
                 Ok(())
             }
             PipelineCommand::Source(name, command) => self.source_command(name, command),
+            PipelineCommand::Verify { name, is_sink, repairs } => {
+                self.verify(name, *is_sink, *repairs)
+            }
             PipelineCommand::ShowSources => {
                 self.push(Step::Pipeline(PipelineStep::ShowSources));
                 Ok(())
@@ -169,7 +172,8 @@ impl ScriptPlanner<'_> {
         let new =
             applied(&catalog, &served.table).and_then(|(_, new)| self.with_version(&catalog, new));
         let new = new.map_err(|error| error.or_at(name.span))?;
-        if is_transient && !explains && is_unchanged(&old, &draft) {
+        let is_broken = catalog.why_broken(&old.record).is_some();
+        if is_transient && !explains && !is_broken && is_unchanged(&old, &draft) {
             self.push(Step::Done {
                 message: format!("materialized view {} is unchanged", old.table.name),
             });

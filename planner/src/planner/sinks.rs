@@ -70,6 +70,7 @@ impl ScriptPlanner<'_> {
         self.build(&sink, 1, false);
         self.confirm_created(&sink);
         self.warn_of_job(&sink.table, job);
+        self.warn_of_other_rows(&sink);
         Ok(())
     }
 

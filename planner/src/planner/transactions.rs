@@ -53,7 +53,11 @@ impl<'a> Effect<'a> {
                     | PipelineCommand::TerminateSession(_)
                     | PipelineCommand::ShowSinks
                     | PipelineCommand::ShowSources
-                    | PipelineCommand::Source(_, SourceCommand::ShowCreate) => Self::None,
+                    | PipelineCommand::Verify { .. }
+                    | PipelineCommand::Source(
+                        _,
+                        SourceCommand::ShowCreate | SourceCommand::Flush | SourceCommand::Verify(_),
+                    ) => Self::None,
                     _ => Self::Definitions,
                 },
                 ViewCommand::Show

@@ -26,7 +26,7 @@ use super::desugar::functions::{
 };
 use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
-use super::desugar::{frame, json, tuples, whole_row};
+use super::desugar::{frame, group_concat, json, tuples, whole_row};
 use super::flink_functions::refuse_function;
 use super::names::{call_for_outer_elements, column_of_relation, of_merged};
 use super::postgres::take_resolved_mark;
@@ -97,6 +97,13 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         }
         if matches!(expr, Expr::Identifier(name) if !self.fields.contains(&place(name.span))) {
             rewrite_constant(expr, self.scope);
+        }
+        if let Expr::Function(Function { name, .. }) = &*expr
+            && let [ObjectNamePart::Identifier(name)] = &name.0[..]
+            && name.value.eq_ignore_ascii_case("group_concat")
+            && self.resolver.context.session.function(&name.value).is_none()
+        {
+            group_concat::rewrite(expr, self.scope);
         }
         self.resolver.errors.extend(json::resolve(self.resolver.context, expr).err());
         match expr {

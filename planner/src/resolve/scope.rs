@@ -18,6 +18,8 @@ pub(super) struct OutputColumn {
     pub(super) kind: Kind,
     /// Whether it belongs to the enforced primary key of a table.
     pub(super) is_key: bool,
+    /// Whether it is a BOOLEAN that its database treats as a number.
+    pub(super) is_number: bool,
     /// The name that it had before it was made unique.
     pub(super) repeated_name: Option<String>,
 }
@@ -25,7 +27,7 @@ pub(super) struct OutputColumn {
 impl OutputColumn {
     pub(super) fn named(name: String, data_type: Option<DataType>) -> Self {
         let kind = data_type.as_ref().map_or(Kind::Other, Kind::of_arrow);
-        Self { name, data_type, kind, is_key: false, repeated_name: None }
+        Self { name, data_type, kind, is_key: false, is_number: false, repeated_name: None }
     }
 }
 
@@ -75,6 +77,8 @@ impl Columns {
         for (column, declared) in columns.list.iter_mut().zip(&table.columns) {
             column.kind = Kind::of_column(&declared.declared, &declared.data_type);
             column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name);
+            column.is_number =
+                table.attributes.details.get(&column.name).is_some_and(|details| details.is_number);
         }
         if table.hides_columns() {
             let visible = table.visible_columns().into_iter();
@@ -191,6 +195,24 @@ impl Scope<'_> {
             let exact = scope.relations.iter().find_map(|relation| relation.columns.exact(name));
             exact.or_else(|| scope.find(name).one())
         })
+    }
+
+    /// Returns the column that an expression is, if it is one.
+    pub(super) fn column_of(&self, expr: &Expr) -> Option<&OutputColumn> {
+        match expr {
+            Expr::Identifier(name) => self.column(None, &name.value),
+            Expr::CompoundIdentifier(names) if let [relation, name] = &names[..] => {
+                self.column(Some(&relation.value), &name.value)
+            }
+            Expr::Nested(inner) => self.column_of(inner),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it or an enclosing scope has a BOOLEAN that is also a number.
+    pub(super) fn has_numeric_boolean(&self) -> bool {
+        let relations = self.chain().flat_map(|scope| &scope.relations);
+        relations.flat_map(|relation| &relation.columns.list).any(|column| column.is_number)
     }
 
     pub(super) fn kind_of(&self, qualifier: Option<&str>, name: &str) -> Option<Kind> {

@@ -155,6 +155,11 @@ impl Resolver<'_> {
     ) -> OutputColumn {
         self.prepare_rows(expr, scope);
         let kind = self.translate(expr, scope);
-        OutputColumn { kind, ..OutputColumn::named(name, self.typed_expression(expr, scope)) }
+        let is_number = scope.column_of(expr).is_some_and(|column| column.is_number);
+        OutputColumn {
+            kind,
+            is_number,
+            ..OutputColumn::named(name, self.typed_expression(expr, scope))
+        }
     }
 }

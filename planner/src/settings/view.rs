@@ -63,6 +63,15 @@ impl Settings {
         Ok(settings)
     }
 
+    /// Returns the settings with which the batch engine computes the rows of a view.
+    pub(crate) fn for_batch_of_view(
+        recorded: &BTreeMap<String, String>,
+    ) -> Result<Self, InvalidSetting> {
+        let mut settings = Self { is_view: false, ..Self::of_view(recorded, TimelineUse::Reads)? };
+        settings.set(RUNTIME_MODE, "batch")?;
+        Ok(settings)
+    }
+
     /// Returns whether the session plans the job of a materialized view.
     pub(crate) fn is_view(&self) -> bool {
         self.is_view

@@ -31,6 +31,15 @@ pub enum PipelineCommand {
     Source(TableName, SourceCommand),
     /// SHOW SOURCES.
     ShowSources,
+    /// VERIFY MATERIALIZED VIEW or VERIFY SINK.
+    Verify {
+        /// The view or the sink.
+        name: Ident,
+        /// Whether it is a sink.
+        is_sink: bool,
+        /// REPAIR.
+        repairs: bool,
+    },
     /// SUBSCRIBE with columns, a WHERE or options.
     Subscribe(Subscribe),
     /// ALTER … SET HISTORY, or with zero RESET HISTORY.
@@ -136,6 +145,12 @@ pub enum SourceCommand {
     Refresh(Vec<Ident>),
     /// SET.
     Set(Vec<TableOption>),
+    /// ALTER TABLE … SET.
+    SetTable(Ident, Vec<TableOption>),
+    /// FLUSH SOURCE.
+    Flush,
+    /// VERIFY SOURCE, and whether it has REPAIR.
+    Verify(bool),
     /// DROP SOURCE, and whether it has CASCADE.
     Drop(bool),
     /// SHOW CREATE SOURCE.
@@ -144,8 +159,10 @@ pub enum SourceCommand {
 
 /// A table of another database.
 #[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct RemoteTable {
+    /// WITH.
+    pub options: Vec<TableOption>,
     /// Its schema there, unless that is the source's default.
     pub schema: Option<Ident>,
     /// Its name there.

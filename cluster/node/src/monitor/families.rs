@@ -174,6 +174,14 @@ families! {
         SOURCE_LAG_SECONDS = "source_lag_seconds":
             "Time since the shared source last had all commits of its database",
     }
+    Leader ["name", "kind", "state"] {
+        VERIFY_RESULT = "verify_result":
+            "1 if this is the result of the last VERIFY of the source, view or sink, otherwise 0",
+    }
+    Leader ["name", "kind"] {
+        VERIFY_DIFFERING_ROWS = "verify_differing_rows": "Rows that differed in the last VERIFY",
+        VERIFY_TIMESTAMP_SECONDS = "verify_timestamp_seconds": "Unix time at which the last VERIFY ended",
+    }
     Leader ["node"] {
         CLOCK_SKEW_SECONDS = "clock_skew_seconds":
             "How far the clock of the node is ahead of the clock of the leader; negative if it is behind",

@@ -268,5 +268,9 @@ pub(super) fn pipelines(reports: &[PipelineReport]) -> Rows {
         .optional_text("last_error", |report| Some(&report.last_error.as_ref()?.1))
         .number("last_error_at", &|report| Some(report.last_error.as_ref()?.0))
         .arrays("warnings", |report| report.warnings.len(), warnings)?
+        .optional_text("verify_result", |report| Some(report.verification?.verdict.name()))
+        .number("verified_at", &|report| Some(report.verification?.at_ms))
+        .number("compared_rows", &|report| Some(report.verification?.compared_rows.cast_signed()))
+        .number("differing_rows", &|report| Some(report.verification?.differing_rows.cast_signed()))
         .finish()
 }

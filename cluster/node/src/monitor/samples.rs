@@ -8,7 +8,7 @@ use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
-use rainstorm_sql_service::{SourceHealth, ViewStatus};
+use rainstorm_sql_service::{SourceHealth, Verdict, Verification, ViewStatus};
 use rainstorm_worker::{SentTraffic, Worker};
 use tokio::time::timeout;
 
@@ -77,15 +77,21 @@ impl Monitor {
             sample_jobs(&master.jobs(), all);
             // The other metrics must not depend on the catalog.
             let of_catalog = async {
-                tokio::try_join!(master.materialized_views(), master.sinks(), master.sources())
+                tokio::try_join!(
+                    master.materialized_views(),
+                    master.sinks(),
+                    master.sources(),
+                    master.verifications()
+                )
             };
-            if let Ok(Ok((views, sinks, sources))) =
+            if let Ok(Ok((views, sinks, sources, verifications))) =
                 timeout(VIEWS_TIMEOUT, Box::pin(of_catalog)).await
             {
                 let now_ms = self.node.clock.now_ms();
                 sample_views(&views, now_ms, all);
                 sample_sinks(&sinks, now_ms, all);
                 sample_sources(&sources, now_ms, all);
+                sample_verifications(&verifications, all);
             }
             for (node, skew_ms) in self.skews.list() {
                 all.with(&[("node", &node)])
@@ -227,6 +233,15 @@ fn sample_sources(sources: &[SourceHealth], now_ms: TimestampMs, all: &mut Label
         own.state(&families::SOURCE_STATE, &SourceHealth::STATES, source.state);
         let lag_ms = source.complete_until_ms.map(|until_ms| (now_ms - until_ms).max(0));
         own.lag(&families::SOURCE_LAG_SECONDS, lag_ms);
+    }
+}
+
+fn sample_verifications(verifications: &[(String, &str, Verification)], all: &mut Labelled<'_>) {
+    for (name, kind, last) in verifications {
+        let own = &mut all.with(&[("name", name), ("kind", kind)]);
+        own.state(&families::VERIFY_RESULT, &Verdict::NAMES, last.verdict.name());
+        own.count(&families::VERIFY_DIFFERING_ROWS, last.differing_rows);
+        own.add(&families::VERIFY_TIMESTAMP_SECONDS, last.at_ms as f64 / 1e3);
     }
 }
 

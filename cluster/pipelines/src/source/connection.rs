@@ -49,6 +49,8 @@ pub enum Fault {
     Failed(String),
     /// The table cannot continue.
     Stopped(String),
+    /// The table has stopped for this cause, and a new copy is being made.
+    Recopying(String),
 }
 
 impl Connection {
@@ -114,6 +116,7 @@ impl Fault {
             Self::Waiting(cause) => Self::Waiting(masking.mask(cause)),
             Self::Failed(cause) => Self::Failed(masking.mask(cause)),
             Self::Stopped(cause) => Self::Stopped(masking.mask(cause)),
+            Self::Recopying(cause) => Self::Recopying(masking.mask(cause)),
         }
     }
 }
@@ -132,8 +135,9 @@ impl fmt::Display for Fault {
                     "is not followed: {cause}; if the log is lost, ALTER SOURCE … REFRESH copies all tables again"
                 )
             }
-            Self::Stopped(cause) => {
-                write!(f, "has stopped: {cause}; ALTER SOURCE … REFRESH TABLE copies it again")
+            Self::Stopped(cause) => write!(f, "has stopped: {cause}"),
+            Self::Recopying(cause) => {
+                write!(f, "keeps its last rows until it has been copied again: {cause}")
             }
         }
     }

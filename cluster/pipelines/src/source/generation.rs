@@ -52,23 +52,15 @@ pub struct Wanted<Remote> {
     pub served: u64,
     /// The generation that they are to see.
     pub newest: u64,
+    /// The generation that VERIFY compares with the served one. It has the subscription of that one.
+    pub checked: Option<u64>,
     /// The table of the database.
     pub remote: Remote,
-    /// The number of columns that readers see.
-    pub columns: usize,
 }
 
 impl<Remote> Wanted<Remote> {
     /// Returns whether a generation must be kept.
     pub fn needs(&self, generation: u64) -> bool {
-        generation == self.served || generation == self.newest
-    }
-
-    /// Returns the generation whose definition the catalog lacks: the newest once it is consistent, or
-    /// the served one if it has gained columns. `columns_of` counts those of a consistent generation.
-    pub fn due_generation(&self, columns_of: impl Fn(u64) -> Option<usize>) -> Option<u64> {
-        let consistent = |generation| Some((generation, columns_of(generation)?));
-        let (generation, columns) = consistent(self.newest).or_else(|| consistent(self.served))?;
-        (generation != self.served || columns != self.columns).then_some(generation)
+        generation == self.served || generation == self.newest || Some(generation) == self.checked
     }
 }

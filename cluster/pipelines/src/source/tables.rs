@@ -3,8 +3,10 @@
 //! ```text
 //! missing ─ requested ─┬─ copying ─ consistent ─ served ─ replaced ─ deleted
 //!    └─── paused ──────┤     └──────────┴──────────┴─ stopped
-//!                      └─ refused
+//!    └─── refused ─────┘
 //! ```
+//!
+//! A table whose newest generation has stopped gets another one.
 //!
 //! The driver discards the machine after an error, so an effect needs no answer unless it says so.
 
@@ -19,6 +21,11 @@ use super::generation::{Key, Progress, Stage, Wanted};
 pub(super) const GRACE_PERIOD: Duration = Duration::from_mins(10);
 /// The pause before a subscription or a range is requested again after a transient error.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How many new generations in a row are begun without a pause, although the last one has stopped.
+pub(super) const COPIES_AT_ONCE: u32 = 3;
+/// The longest pauses before a refused subscription is requested again, and before another generation.
+pub(super) const REFUSAL_PAUSE_MAX: Duration = Duration::from_secs(8);
+const COPY_PAUSE_MAX: Duration = Duration::from_mins(10);
 /// How many tables are copied at a time.
 const COPIES_MAX: usize = 4;
 
@@ -51,6 +58,8 @@ pub struct StoredGeneration {
 pub enum Effect<Remote> {
     /// Begin to end these subscriptions. The answer is [`Tables::unsubscribed`].
     Unsubscribe(Vec<Remote>),
+    /// Ask the catalog for the generation after this one, which has stopped.
+    CopyAgain(Key),
     /// Remove a generation from the timeline, and delete its files.
     Delete(Key),
     /// Begin to subscribe to these tables. The answers are [`Tables::subscriptions_answered`], and
@@ -65,7 +74,7 @@ pub enum Answer {
     Settled,
     /// A retry may cure this error.
     Delayed(String),
-    /// The generation gets no subscription, for this cause.
+    /// The generation gets no subscription until something is changed in the database.
     Refused(String),
 }
 
@@ -74,9 +83,13 @@ pub enum Answer {
 pub struct Tables<Remote> {
     /// The generations that had a subscription at the last reconciliation.
     stages: BTreeMap<Key, Stage>,
-    /// The generations to which the database has refused a subscription, with the cause.
-    refused: BTreeMap<Key, String>,
-    /// The generations that wait after a transient error, until this time.
+    /// The generations to which the database has refused a subscription, with the cause and the next pause.
+    refused: BTreeMap<Key, (String, Duration)>,
+    /// For each table, how many generations have stopped since one was consistent.
+    failures: BTreeMap<u64, u32>,
+    /// The stopped generations that are the newest of their tables, with the time of the next one.
+    stopped: BTreeMap<Key, Instant>,
+    /// The generations that wait after an error, until this time.
     paused: BTreeMap<Key, Instant>,
     /// The last transient error of each generation that has not succeeded since.
     delayed: BTreeMap<Key, String>,
@@ -89,6 +102,12 @@ pub struct Tables<Remote> {
     leaving: BTreeSet<Remote>,
     /// Since when each replaced generation has been kept for its readers.
     replaced: BTreeMap<Key, Instant>,
+}
+
+/// Returns the pause before a new generation, after this many have stopped in a row.
+fn copy_pause(failures: u32) -> Duration {
+    let Some(doublings) = failures.checked_sub(COPIES_AT_ONCE + 1) else { return Duration::ZERO };
+    COPY_PAUSE_MAX.min(RETRY_PAUSE * (2 << doublings.min(10)))
 }
 
 impl<Remote> Facts<Remote> {
@@ -104,6 +123,8 @@ impl<Remote: Ord + Clone> Tables<Remote> {
         Self {
             stages: BTreeMap::new(),
             refused: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            stopped: BTreeMap::new(),
             paused: BTreeMap::new(),
             delayed: BTreeMap::new(),
             published,
@@ -115,7 +136,7 @@ impl<Remote: Ord + Clone> Tables<Remote> {
 
     /// Returns whether something becomes due as time passes.
     pub fn is_waiting(&self) -> bool {
-        !self.paused.is_empty() || !self.replaced.is_empty()
+        !self.paused.is_empty() || !self.replaced.is_empty() || !self.stopped.is_empty()
     }
 
     /// Adds the errors of the database to the progress of the generations that have a subscription.
@@ -126,7 +147,7 @@ impl<Remote: Ord + Clone> Tables<Remote> {
             }
         }
         all.extend(
-            self.refused.iter().map(|(key, cause)| (*key, Progress::Stopped(cause.clone()))),
+            self.refused.iter().map(|(key, (cause, _))| (*key, Progress::Stopped(cause.clone()))),
         );
         all
     }
@@ -139,13 +160,17 @@ impl<Remote: Ord + Clone> Tables<Remote> {
     /// Takes the answer to a request of a generation.
     pub fn answered(&mut self, key: Key, answer: Answer, now: Instant) {
         self.delayed.remove(&key);
+        let pause = self.refused.remove(&key).map_or(RETRY_PAUSE, |(_, pause)| pause);
         match answer {
             Answer::Settled => {}
             Answer::Delayed(cause) => {
                 self.paused.insert(key, now + RETRY_PAUSE);
                 self.delayed.insert(key, cause);
             }
-            Answer::Refused(cause) => drop(self.refused.insert(key, cause)),
+            Answer::Refused(cause) => {
+                self.paused.insert(key, now + pause);
+                self.refused.insert(key, (cause, REFUSAL_PAUSE_MAX.min(pause * 2)));
+            }
         }
     }
 
@@ -169,6 +194,11 @@ impl<Remote: Ord + Clone> Tables<Remote> {
         self.refused.retain(|key, _| facts.is_wanted(*key));
         self.delayed.retain(|key, _| facts.is_wanted(*key));
         self.paused.retain(|_, until| *until > now);
+        let copies = self.copy_again(facts, now);
+        // A table stays published for the generation that is about to follow.
+        if !copies.is_empty() {
+            return copies;
+        }
         let needless = self.needless(facts);
         // The stored generations tell the next leader what is left to unsubscribe.
         let may_delete = needless.is_empty() && facts.is_defined;
@@ -190,21 +220,42 @@ impl<Remote: Ord + Clone> Tables<Remote> {
         }
     }
 
+    /// Asks for the successors of the stopped generations whose pauses are over.
+    fn copy_again(&mut self, facts: &Facts<Remote>, now: Instant) -> Vec<Effect<Remote>> {
+        self.failures.retain(|table, _| facts.wanted.contains_key(table));
+        let earlier = std::mem::take(&mut self.stopped);
+        for (table, wanted) in &facts.wanted {
+            let key = (*table, wanted.newest);
+            match facts.subscribed.get(&key) {
+                Some((Stage::Consistent, _)) => drop(self.failures.remove(table)),
+                Some((Stage::Stopped, _)) => {
+                    let due = earlier.get(&key).copied().unwrap_or_else(|| {
+                        let failures = self.failures.entry(*table).or_default();
+                        *failures += 1;
+                        now + copy_pause(*failures)
+                    });
+                    self.stopped.insert(key, due);
+                }
+                Some((Stage::Copying, _)) | None => {}
+            }
+        }
+        let due = self.stopped.iter().filter(|(_, due)| **due <= now);
+        due.map(|(key, _)| Effect::CopyAgain(*key)).collect()
+    }
+
     /// Returns the newest generations that have yet to get their subscriptions.
-    fn missing<'a>(&self, facts: &'a Facts<Remote>) -> impl Iterator<Item = (Key, &'a Remote)> {
+    fn missing(facts: &Facts<Remote>) -> impl Iterator<Item = (Key, &Remote)> {
         let newest =
             facts.wanted.iter().map(|(table, wanted)| ((*table, wanted.newest), &wanted.remote));
-        newest.filter(|(key, _)| {
-            !facts.subscribed.contains_key(key) && !self.refused.contains_key(key)
-        })
+        newest.filter(|(key, _)| !facts.subscribed.contains_key(key))
     }
 
     /// Returns the published tables that no generation needs.
     fn needless(&self, facts: &Facts<Remote>) -> Vec<Remote> {
         let followed = facts.subscribed.values().filter(|(stage, _)| *stage != Stage::Stopped);
         let followed = followed.map(|(_, table)| table);
-        let needed: BTreeSet<_> =
-            followed.chain(self.missing(facts).map(|(_, table)| table)).collect();
+        let missing = Self::missing(facts).filter(|(key, _)| !self.refused.contains_key(key));
+        let needed: BTreeSet<_> = followed.chain(missing.map(|(_, table)| table)).collect();
         self.published.iter().filter(|table| !needed.contains(table)).cloned().collect()
     }
 
@@ -235,7 +286,7 @@ impl<Remote: Ord + Clone> Tables<Remote> {
         if !self.requested.is_empty() {
             return None;
         }
-        let requests: Vec<_> = (self.missing(facts))
+        let requests: Vec<_> = Self::missing(facts)
             .filter(|(key, table)| !self.paused.contains_key(key) && !self.leaving.contains(table))
             .map(|(key, table)| (key, table.clone()))
             .collect();

@@ -5,14 +5,14 @@ use rainstorm_base::time::Instant;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::tables::{GRACE_PERIOD, RETRY_PAUSE};
+use super::tables::{COPIES_AT_ONCE, GRACE_PERIOD, REFUSAL_PAUSE_MAX, RETRY_PAUSE};
 use super::*;
 
 const START: Instant = Instant::from_millis(0);
 
 /// Returns a table of the catalog. In these tests, the database calls it by the same number.
 fn wanted(table: u64, served: u64, newest: u64) -> Wanted<u64> {
-    Wanted { served, newest, remote: table, columns: 2 }
+    Wanted { served, newest, checked: None, remote: table }
 }
 
 /// Returns a source with the table 1, which has these generations.
@@ -60,17 +60,7 @@ fn a_generation_never_returns_to_an_earlier_stage() {
 }
 
 #[test]
-fn the_newest_generation_is_served_once_it_is_consistent_and_new_columns_at_once() {
-    let due = |consistent: &[(u64, usize)]| {
-        let consistent: BTreeMap<_, _> = consistent.iter().copied().collect();
-        wanted(1, 1, 2).due_generation(|number| consistent.get(&number).copied())
-    };
-    assert_eq!([due(&[]), due(&[(1, 2)])], [None, None]);
-    assert_eq!([due(&[(1, 3)]), due(&[(1, 3), (2, 2)])], [Some(1), Some(2)]);
-}
-
-#[test]
-fn a_subscription_is_requested_again_after_a_pause_unless_it_is_refused() {
+fn a_subscription_is_requested_again_after_a_pause() {
     let (mut tables, facts) = (Tables::new(BTreeSet::new()), source(0, 1, &[]));
     let subscribe = [Effect::Subscribe(vec![((1, 1), 1)])];
     assert_eq!(tables.reconcile(&facts, START), subscribe);
@@ -84,16 +74,25 @@ fn a_subscription_is_requested_again_after_a_pause_unless_it_is_refused() {
     tables.answered((1, 1), Answer::Refused("no key".to_owned()), START);
     assert_eq!(tables.reconcile(&facts, START), [Effect::Unsubscribe(vec![1])]);
     assert_eq!(tables.progress(BTreeMap::new())[&(1, 1)], Progress::Stopped("no key".to_owned()));
+    tables.unsubscribed(&[1]);
+    assert_eq!(tables.reconcile(&facts, START + RETRY_PAUSE), subscribe);
 }
 
 #[test]
-fn a_stopped_table_is_unsubscribed_before_its_new_copy_is_requested() {
-    let (mut tables, stopped) = (Tables::new([1].into()), [(1, Stage::Stopped)]);
-    assert_eq!(tables.reconcile(&source(1, 1, &stopped), START), [Effect::Unsubscribe(vec![1])]);
-    let refreshed = source(1, 2, &stopped);
-    assert_eq!(tables.reconcile(&refreshed, START), []);
+fn a_stopped_table_is_copied_again_and_is_unsubscribed_during_a_pause() {
+    let mut tables = Tables::new([1].into());
+    let stopped = |newest| source(0, newest, &[(newest, Stage::Stopped)]);
+    let last = u64::from(COPIES_AT_ONCE) + 1;
+    for newest in 1..last {
+        assert_eq!(tables.reconcile(&stopped(newest), START), [Effect::CopyAgain((1, newest))]);
+    }
+    assert_eq!(tables.reconcile(&stopped(last), START), [Effect::Unsubscribe(vec![1])]);
+    let later = START + 2 * RETRY_PAUSE;
+    assert_eq!(tables.reconcile(&stopped(last), later), [Effect::CopyAgain((1, last))]);
+    let next = source(0, last + 1, &[]);
+    assert_eq!(tables.reconcile(&next, later), []);
     tables.unsubscribed(&[1]);
-    assert_eq!(tables.reconcile(&refreshed, START), [Effect::Subscribe(vec![((1, 2), 1)])]);
+    assert_eq!(tables.reconcile(&next, later), [Effect::Subscribe(vec![((1, last + 1), 1)])]);
 }
 
 #[test]
@@ -150,7 +149,7 @@ impl World {
         let Some((&number, table)) = wanted.iter_mut().find(|(_, table)| table.remote == remote)
         else {
             self.last_table += 1;
-            wanted.insert(self.last_table, Wanted { served: 0, newest: 1, remote, columns: 2 });
+            wanted.insert(self.last_table, Wanted { served: 0, newest: 1, checked: None, remote });
             return;
         };
         match (random.random_range(0..4), self.facts.subscribed.get_mut(&(number, table.newest))) {
@@ -197,6 +196,9 @@ impl World {
                 Effect::Unsubscribe(tables) => {
                     assert!(std::mem::replace(&mut self.unsubscribing, tables).is_empty());
                 }
+                Effect::CopyAgain((table, generation)) => {
+                    self.facts.wanted.get_mut(&table).unwrap().newest = generation + 1;
+                }
                 Effect::Delete(key) => {
                     assert!(!is_wanted(&key), "a wanted generation is deleted");
                     self.facts.stored.retain(|stored| stored.key != key);
@@ -233,8 +235,8 @@ fn random_changes_keep_the_invariants_and_leave_nothing_behind() {
             }
             world.reconcile();
         }
-        for _ in 0..5 {
-            world.now = world.now + RETRY_PAUSE;
+        for _ in 0..10 {
+            world.now = world.now + REFUSAL_PAUSE_MAX;
             world.answer_subscriptions(&Answer::Settled);
             world.answer_unsubscriptions(usize::MAX);
             world.reconcile();

@@ -11,7 +11,7 @@ use rainstorm_catalog::TableDefinition;
 use rainstorm_catalog::{ExternalCatalog, SharedSource};
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
-use rainstorm_core::connector::upstream::{Listed, RemoteName, Upstream};
+use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection, Upstream};
 use rainstorm_core::connector::{Connector, ConnectorContext};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::storage::Storage;
@@ -132,19 +132,17 @@ impl Inference for Blocking {
     fn remote_tables(
         &self,
         source: &SharedSource,
-        names: Option<&[RemoteName]>,
+        names: Option<&[(RemoteName, Selection)]>,
     ) -> Result<Vec<Listed>> {
         let context = ConnectorContext {
             storage: self.inference.storage.clone(),
             clock: Arc::new(SystemClock),
         };
         let upstream = upstream_of(source, &context)?;
-        let qualified = |name: &RemoteName| {
+        let qualified = |(name, selection): &(RemoteName, Selection)| {
             let schema = Some(name.schema.clone()).filter(|schema| !schema.is_empty());
-            RemoteName {
-                schema: schema.unwrap_or_else(|| upstream.default_schema()),
-                ..name.clone()
-            }
+            let schema = schema.unwrap_or_else(|| upstream.default_schema());
+            (RemoteName { schema, ..name.clone() }, selection.clone())
         };
         let names: Option<Vec<_>> = names.map(|names| names.iter().map(qualified).collect());
         let listed = self.cancelled.run_until_cancelled(upstream.list(names.as_deref()));

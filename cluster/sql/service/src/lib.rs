@@ -92,3 +92,5 @@ pub use self::script::views::indexes::ViewIndex;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;
+#[doc(hidden)]
+pub use rainstorm_pipelines::status::{Verdict, Verification};

@@ -166,6 +166,17 @@ impl Master {
         self.scripts.pipelines.reports().await
     }
 
+    /// Returns the last VERIFY of each view, sink and source that has had one, with its name and its kind.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    #[doc(hidden)]
+    pub async fn verifications(
+        &self,
+    ) -> Result<Vec<(String, &'static str, rainstorm_pipelines::status::Verification)>, Error> {
+        self.scripts.pipelines.verifications().await
+    }
+
     /// Lists all nodes with their administrative states.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.coordinator.admin.members()

@@ -120,6 +120,8 @@ struct View {
     /// Whether it has a time predicate, and existed before the clock was set back.
     has_passed_the_clock: bool,
     subscribers: usize,
+    /// It takes no further changes once it has been exact at this timestamp or a later one.
+    pauses_at: Option<Timestamp>,
 }
 
 /// A reader that waits for a timestamp that its relations have in common.
@@ -250,6 +252,7 @@ impl Schedule {
             wants_checkpoint: false,
             has_passed_the_clock: false,
             subscribers: 0,
+            pauses_at: None,
         });
     }
 
@@ -370,6 +373,11 @@ impl Schedule {
     /// Asks for a tick of a view even if its inputs have not changed.
     pub(crate) fn request_checkpoint(&mut self, id: RelationId) {
         self.view_mut(id).into_iter().for_each(|view| view.wants_checkpoint = true);
+    }
+
+    /// Makes a view take no further changes once it has reached a timestamp, or with `None` lets it continue.
+    pub(crate) fn pause_at(&mut self, id: RelationId, at: Option<Timestamp>) {
+        self.view_mut(id).into_iter().for_each(|view| view.pauses_at = at);
     }
 
     /// Sets how many subscribers a view has. With any, it ticks as soon as an input changes.

@@ -144,7 +144,9 @@ impl Schedule {
                 is_ready = false;
             }
         }
-        if !is_ready {
+        let exact_until = self.relations.get(&id)?.spans.latest(self.now()).map(|span| span.until);
+        let is_paused = view.pauses_at.is_some_and(|pause| view.at.max(exact_until) >= Some(pause));
+        if !is_ready || is_paused && has_changes {
             Some(Step::Wait)
         } else if has_changes || view.shape.uses_clock || view.forced == Some(at) {
             view.has_job.then_some(Step::Run)

@@ -8,26 +8,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::connection::Connection;
 use crate::error::{code, permanent};
+use crate::foreign_keys::{self, Reference};
 use crate::settings::Settings;
 use crate::sql::{SqlMode, Tokens, identifier, literal, table_name, tokenize};
-use crate::types::{Charset, Column, ColumnType, Kind};
+use crate::types::{Charset, Column, ColumnType, Kind, compares_bytes};
 
 const TABLES: &str = "SELECT TABLE_NAME, ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA";
 const COLUMNS: &str = "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, CHARACTER_SET_NAME, \
-    COLLATION_NAME, IS_NULLABLE = 'YES', EXTRA LIKE '%auto_increment%' \
+    COLLATION_NAME, IS_NULLABLE = 'YES', EXTRA LIKE '%auto_increment%', EXTRA LIKE '%VIRTUAL GENERATED%' \
     FROM information_schema.COLUMNS WHERE TABLE_SCHEMA";
 const KEYS: &str = "SELECT TABLE_NAME, COLUMN_NAME, COLLATION <=> 'D', SUB_PART IS NOT NULL \
     FROM information_schema.STATISTICS WHERE INDEX_NAME = 'PRIMARY' AND TABLE_SCHEMA";
-const CASCADES: &str = "SELECT TABLE_NAME, CONSTRAINT_NAME, \
-    IF(DELETE_RULE IN ('CASCADE', 'SET NULL'), CONCAT('DELETE ', DELETE_RULE), \
-        CONCAT('UPDATE ', UPDATE_RULE)) \
-    FROM information_schema.REFERENTIAL_CONSTRAINTS \
-    WHERE (DELETE_RULE IN ('CASCADE', 'SET NULL') OR UPDATE_RULE IN ('CASCADE', 'SET NULL')) \
-    AND CONSTRAINT_SCHEMA";
-
-/// The remedy for a foreign key whose changes the log omits.
-pub(crate) const CASCADE_REMEDY: &str = "use RESTRICT and change these rows explicitly, or MySQL 9.6 \
-    or later with innodb_native_foreign_keys = OFF";
 
 /// A column of the primary key, with all that decides the order of the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +36,8 @@ pub(crate) struct RemoteColumn {
     pub(crate) name: String,
     /// The type as the server writes it.
     pub(crate) type_text: String,
-    collation: Option<String>,
+    pub(crate) collation: Option<String>,
+    pub(crate) is_virtual: bool,
     /// The column, or else why it cannot be read.
     pub(crate) column: Result<Column, String>,
 }
@@ -56,6 +48,8 @@ pub(crate) struct RemoteTable {
     pub(crate) name: RemoteName,
     pub(crate) columns: Vec<RemoteColumn>,
     pub(crate) primary_key: Vec<KeyPart>,
+    /// Its foreign keys with actions, unless the log has those.
+    pub(crate) references: Vec<Reference>,
     /// Why the log does not have all of its changes, with the remedy.
     pub(crate) refusal: Option<String>,
 }
@@ -63,6 +57,38 @@ pub(crate) struct RemoteTable {
 impl RemoteTable {
     pub(crate) fn column(&self, name: &str) -> Option<&RemoteColumn> {
         self.columns.iter().find(|column| crate::sql::is_same_column(&column.name, name))
+    }
+
+    /// Returns why a job cannot read it, if it cannot.
+    pub(crate) fn refusal_of_job(&self) -> Option<String> {
+        self.refusal.clone().or_else(|| Some(foreign_keys::refusal(&self.references.first()?.key)))
+    }
+
+    /// Completes one of its foreign keys, or else says why its parent cannot be followed.
+    fn complete(&self, reference: &mut Reference, parent: Option<&Self>) -> Result<(), String> {
+        let key = &mut reference.key;
+        let unreadable = |reason: &str| {
+            format!(
+                "MySQL's log omits the changes of its foreign key '{}', and its parent {} cannot be read: {reason}",
+                key.name, key.parent
+            )
+        };
+        let missing =
+            || unreadable("it does not exist, or the user lacks the SELECT privilege on it");
+        let parent = parent.ok_or_else(missing)?;
+        parent.refusal.as_deref().map_or(Ok(()), |reason| Err(unreadable(reason)))?;
+        for name in &key.parent_columns {
+            reference.parent_columns.push(parent.column(name).ok_or_else(missing)?.column.clone()?);
+        }
+        // A constraint keeps the spelling of its statement.
+        key.parent_columns =
+            reference.parent_columns.iter().map(|column| column.name.clone()).collect();
+        let columns: Vec<_> = key.columns.iter().filter_map(|name| self.column(name)).collect();
+        key.is_exact = columns
+            .iter()
+            .all(|column| compares_bytes(column.collation.as_deref()) && !column.is_virtual);
+        key.is_chained = parent.references.iter().any(|own| foreign_keys::sets_off(&own.key, key));
+        Ok(())
     }
 
     /// Returns the columns of the primary key, unless the table cannot be copied in ranges of it.
@@ -161,6 +187,36 @@ pub(crate) async fn describe(
     settings: &Settings,
     names: &[RemoteName],
 ) -> Result<BTreeMap<RemoteName, RemoteTable>> {
+    let mut tables = describe_alone(connection, settings, names).await?;
+    let references = tables.values().flat_map(|table| &table.references);
+    let parents: Vec<_> = references.map(|reference| reference.key.parent.clone()).collect();
+    let parents = describe_alone(connection, settings, &parents).await?;
+    for table in tables.values_mut() {
+        for mut reference in std::mem::take(&mut table.references) {
+            let parent = parents.get(&reference.key.parent);
+            if let Err(reason) = table.complete(&mut reference, parent) {
+                table.refusal.get_or_insert(reason);
+            }
+            table.references.push(reference);
+        }
+    }
+    let columns = tables.values().chain(parents.values()).flat_map(|table| &table.columns);
+    let charsets: Vec<_> =
+        columns.filter_map(|column| Some(column.column.as_ref().ok()?.charset)).collect();
+    for charset in charsets {
+        if let Some(query) = charset.missing_characters() {
+            charset.set_characters(connection.rows(&query).await?);
+        }
+    }
+    Ok(tables)
+}
+
+/// Describes tables without the parents of their foreign keys.
+async fn describe_alone(
+    connection: &mut Connection,
+    settings: &Settings,
+    names: &[RemoteName],
+) -> Result<BTreeMap<RemoteName, RemoteTable>> {
     let mut all = BTreeMap::new();
     for schema in names.iter().map(|name| &name.schema).collect::<BTreeSet<_>>() {
         let own = names.iter().filter(|name| name.schema == *schema);
@@ -191,7 +247,13 @@ async fn describe_where(
             )),
         };
         let name = RemoteName { schema: schema.to_owned(), table: table.clone() };
-        let described = RemoteTable { name, columns: Vec::new(), primary_key: Vec::new(), refusal };
+        let described = RemoteTable {
+            name,
+            columns: Vec::new(),
+            primary_key: Vec::new(),
+            references: Vec::new(),
+            refusal,
+        };
         tables.insert(table, described);
     }
     let query = format!("{COLUMNS} {filter} ORDER BY ORDINAL_POSITION");
@@ -210,22 +272,18 @@ async fn describe_where(
         table.primary_key.push(KeyPart { column, collation, is_descending, is_prefix });
     }
     if !settings.logs_cascades {
-        let query = format!("{CASCADES} {filter}");
-        for (table, key, rule) in connection.rows::<(String, String, String)>(&query).await? {
+        for (table, key) in foreign_keys::read(connection, filter).await? {
             let Some(table) = tables.get_mut(&table) else { continue };
-            table.refusal.get_or_insert(format!(
-                "its foreign key '{key}' has ON {rule}, whose changes MySQL's log omits; \
-                 {CASCADE_REMEDY}"
-            ));
+            table.references.push(Reference { key, parent_columns: Vec::new() });
         }
     }
     Ok(tables)
 }
 
-type ColumnRow = (String, String, Vec<u8>, Option<String>, Option<String>, bool, bool);
+type ColumnRow = (String, String, Vec<u8>, Option<String>, Option<String>, bool, bool, bool);
 
 fn column(row: ColumnRow) -> RemoteColumn {
-    let (_, name, type_text, charset, collation, is_nullable, is_auto_increment) = row;
+    let (_, name, type_text, charset, collation, is_nullable, is_auto_increment, is_virtual) = row;
     let type_text = String::from_utf8_lossy(&type_text).into_owned();
     let column = || {
         let sql_type = ColumnType::parse(&mut Tokens(&tokenize(&type_text, SqlMode::default())))
@@ -244,5 +302,5 @@ fn column(row: ColumnRow) -> RemoteColumn {
         };
         Ok(Column { name: name.clone(), sql_type, charset, is_nullable, is_auto_increment })
     };
-    RemoteColumn { column: column(), name, type_text, collation }
+    RemoteColumn { column: column(), name, type_text, collation, is_virtual }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use rainstorm_core::connector::capability::{Extensions, Mirroring, OptionRoles};
-use rainstorm_core::connector::upstream::Upstream;
+use rainstorm_core::connector::upstream::{TYPES, Upstream};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SourceMode, SourceRef, TableLayout, TableOptions,
     enumerated,
@@ -56,6 +56,10 @@ impl Connector for MysqlCdc {
         check_options(&table.options)?;
         Server::parse(&table.options, &ConnectorContext::for_planning())?;
         Options::new(&table.options).required(&options::TABLE, options::OWNER)?;
+        let values = Options::new(&table.options);
+        if values.is_set(&TYPES) {
+            return Err(values.error(&TYPES, "is only for a source; a table declares its types"));
+        }
         let columns = TableLayout::of(&table.table_schema).physical;
         if let Some(field) = columns.fields().iter().find(|it| !is_supported(it.data_type())) {
             let message = format!(

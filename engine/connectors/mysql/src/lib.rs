@@ -12,6 +12,7 @@ mod connection;
 mod connector;
 mod copy;
 mod error;
+mod foreign_keys;
 mod gtid;
 mod log;
 mod mirror;

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::upstream::{
-    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape,
-    Subscription, Upstream,
+    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges,
+    Selection, Shape, Subscription, TYPES, Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionResult, Options};
@@ -32,7 +32,8 @@ use crate::settings::Settings;
 use crate::sql::literal;
 use crate::stored::Stored;
 use crate::table::{Definition, Table, Usage};
-use crate::types::Column;
+use crate::types::{Column, Kind, details};
+use rainstorm_core::wording::type_sql;
 
 /// A [`Subscription::state`].
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -50,6 +51,7 @@ impl Stored for State {
 pub(crate) struct Mirror {
     server: Server,
     tinyint_is_boolean: bool,
+    has_native_types: bool,
 }
 
 impl Mirror {
@@ -62,24 +64,63 @@ impl Mirror {
             return Err(options.error(&STARTUP, "must be 'initial', because a source has all rows"));
         }
         let tinyint_is_boolean = options.boolean(&TINYINT_IS_BOOLEAN)?;
-        Ok(Self { server: Server::parse(values, context)?, tinyint_is_boolean })
+        let has_native_types = options.choice(&TYPES)? == Some("native");
+        Ok(Self { server: Server::parse(values, context)?, tinyint_is_boolean, has_native_types })
     }
 
     /// Returns how a table is mirrored, or else why it cannot be.
-    fn shape(&self, table: &RemoteTable, kept: &Schema) -> Result<(Shape, Definition), String> {
+    fn shape(
+        &self,
+        table: &RemoteTable,
+        selection: &Selection,
+        kept: &Schema,
+    ) -> Result<(Shape, Definition), String> {
         table.refusal.clone().map_or(Ok(()), Err)?;
+        let mut table = table.clone();
+        table.columns.retain(|column| !selection.excluded.contains(&column.name));
         let columns = table.columns.iter().map(|it| it.column.clone());
         let columns: Vec<_> = columns.collect::<Result<_, _>>()?;
         let key = table.range_key().unwrap_or_default();
-        let fields = columns.iter().enumerate().map(|(index, column)| {
-            Field::new(&column.name, self.data_type(column, kept), !key.contains(&index))
-        });
-        let shape = Shape { columns: Arc::new(Schema::new(fields.collect::<Vec<_>>())), key };
-        Ok((shape, Definition { columns, primary_key: table.primary_key.clone() }))
+        let mut fields = Vec::new();
+        for (index, (column, remote)) in columns.iter().zip(&table.columns).enumerate() {
+            let data_type = match selection.types.get(&column.name) {
+                Some(chosen) if column.sql_type.kind.can_be_read_as(chosen) => chosen.clone(),
+                Some(chosen) => {
+                    let (name, own, chosen) = (&column.name, &remote.type_text, type_sql(chosen));
+                    return Err(format!(
+                        "column '{name}' has type {own}, which cannot be read as {chosen}"
+                    ));
+                }
+                None => self.data_type(column, kept),
+            };
+            fields.push(Field::new(&column.name, data_type, !key.contains(&index)));
+        }
+        let mut shape = Shape::new(Arc::new(Schema::new(fields.clone())), key);
+        for ((column, remote), field) in columns.iter().zip(&table.columns).zip(&fields) {
+            let (kind, collation) = (column.sql_type.kind, remote.collation.as_deref());
+            let mut details = details(kind, collation, field.data_type(), self.has_native_types);
+            details.is_virtual = remote.is_virtual;
+            shape.describe(&column.name, details);
+        }
+        for reference in &table.references {
+            let mut key = reference.key.clone();
+            key.is_exact &=
+                key.columns.iter().all(|name| shape.columns.fields().find(name).is_some());
+            shape.foreign_keys.push(key);
+        }
+        Ok((
+            shape,
+            Definition { columns, primary_key: table.primary_key, references: table.references },
+        ))
     }
 
     fn data_type(&self, column: &Column, kept: &Schema) -> DataType {
-        let own = column.sql_type.data_type(self.tinyint_is_boolean);
+        let own = match column.sql_type.kind {
+            Kind::Decimal(39.., scale) if self.has_native_types => {
+                DataType::Decimal128(38, scale.min(18) as i8)
+            }
+            _ => column.sql_type.data_type(self.tinyint_is_boolean),
+        };
         let can_stay = |kept: &&DataType| {
             **kept != DataType::Boolean
                 && is_instant(kept) == is_instant(&own)
@@ -91,12 +132,14 @@ impl Mirror {
 }
 
 fn table_of(subscription: &Subscription) -> Result<Table> {
-    let Subscription { name, shape, ignores_new_columns, state, .. } = subscription.clone();
+    let Subscription { name, shape, selection, ignores_new_columns, state, .. } =
+        subscription.clone();
     let State { since, definition } = State::decode(&state)?;
     if definition.columns.len() != shape.columns.fields().len() {
         return Err(Error::restore(State::WHAT, "its columns are not those of its shape"));
     }
-    let usage = Usage::Mirrored { key: shape.key, ignores_new_columns };
+    let usage =
+        Usage::Mirrored { key: shape.key, ignores_new_columns, excluded: selection.excluded };
     Ok(Table { name, definition, schema: shape.columns, since, usage })
 }
 
@@ -106,24 +149,32 @@ impl Upstream for Mirror {
         self.server.database.clone()
     }
 
-    async fn list(&self, names: Option<&[RemoteName]>) -> Result<Vec<Listed>> {
+    async fn list(&self, requested: Option<&[(RemoteName, Selection)]>) -> Result<Vec<Listed>> {
         let (mut connection, settings) = Settings::connect(&self.server).await?;
-        let names = match names {
-            Some(names) => catalog::find(&mut connection, names).await?,
+        let (names, selections): (Vec<_>, Vec<_>) =
+            requested.into_iter().flatten().cloned().unzip();
+        let names = match requested {
+            Some(_) => catalog::find(&mut connection, &names).await?,
             None => catalog::names(&mut connection, &self.server.database, false).await?,
         };
         let tables = catalog::describe(&mut connection, &settings, &names).await?;
+        let selections = selections.into_iter().chain(std::iter::repeat_with(Selection::default));
         let mut listed = Vec::new();
-        for name in names {
+        for (name, selection) in names.into_iter().zip(selections) {
             let shape = match catalog::open(&mut connection, &name).await {
                 Err(error) if is_transient(&error) => return Err(error),
                 Err(error) => Err(error.to_string()),
                 Ok(()) => {
                     let table = tables.get(&name).ok_or_else(|| catalog::missing(&name))?;
-                    self.shape(table, &Schema::empty()).map(|(shape, _)| shape)
+                    self.shape(table, &selection, &Schema::empty()).map(|(shape, _)| shape)
                 }
             };
-            listed.push(Listed { name, shape });
+            let columns = tables.get(&name).into_iter().flat_map(|table| &table.columns);
+            listed.push(Listed {
+                columns: columns.map(|column| column.name.clone()).collect(),
+                name,
+                shape,
+            });
         }
         Ok(listed)
     }
@@ -138,12 +189,17 @@ impl Upstream for Mirror {
         Ok(LogPosition::after(connection.executed().await?).encode())
     }
 
-    async fn subscribe(&self, name: &RemoteName, kept: &SchemaRef) -> Result<Subscription> {
+    async fn subscribe(
+        &self,
+        name: &RemoteName,
+        selection: &Selection,
+        kept: &SchemaRef,
+    ) -> Result<Subscription> {
         let (mut connection, settings) = Settings::connect(&self.server).await?;
         connection.run("START TRANSACTION READ ONLY").await?;
         let tables = catalog::hold(&mut connection, &settings, std::slice::from_ref(name)).await?;
         let since = connection.executed().await?;
-        let (shape, definition) = self.shape(&tables[0], kept).map_err(permanent)?;
+        let (shape, definition) = self.shape(&tables[0], selection, kept).map_err(permanent)?;
         let estimate = format!(
             "SELECT TABLE_ROWS FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
             literal(&name.schema),
@@ -152,6 +208,7 @@ impl Upstream for Mirror {
         Ok(Subscription {
             name: name.clone(),
             shape,
+            selection: selection.clone(),
             estimated_rows: connection.row(&estimate).await?,
             ignores_new_columns: false,
             state: State { since, definition }.encode(),
@@ -189,6 +246,10 @@ impl Upstream for Mirror {
         });
         let includes = Box::new(move |transaction: &str| included.contains(transaction));
         Ok(Copy { rows: rows.fuse().boxed(), includes, end })
+    }
+
+    async fn end_of_log(&self) -> Result<String> {
+        Ok(self.server.connect().await?.settled().await?.to_string())
     }
 
     fn has_passed(&self, position: &str, end: &str) -> bool {
@@ -230,7 +291,7 @@ async fn send_rows(
     while let Some(batch) = scan.next().await? {
         let rows =
             RecordBatch::try_new(Arc::clone(&table.schema), batch.columns).map_err(permanent)?;
-        let rows = CopiedRows { rows, last_key: batch.last_key };
+        let rows = CopiedRows { rows, last_key: batch.last_key, misfits: batch.misfits };
         sender.send(Ok(Some(rows))).await.map_err(|_| Error::Cancelled)?;
     }
     Ok(())
@@ -264,9 +325,11 @@ impl Log for MirrorLog {
                     is_deletion: changed.is_deletion,
                     transactions: changed.transactions,
                     incomplete: Vec::new(),
+                    misfits: changed.misfits,
                 };
                 LogEvent::Changes(table, changes)
             }
+            Event::Cascade(table, changes) => LogEvent::Cascade(table, changes),
             Event::Truncation(table, transaction) => LogEvent::Truncation(table, transaction),
             Event::End(End { position, definitions, time }) => {
                 // The server sends a heartbeat only if it has no commit to send.

@@ -1,5 +1,6 @@
 //! The options of `mysql-cdc`, which are those of Flink CDC.
 
+use rainstorm_core::connector::upstream::TYPES;
 use rainstorm_core::option::OptionSpec;
 use rainstorm_core::option::OptionType::{self, Boolean, Choice, Integer};
 
@@ -78,7 +79,7 @@ const IGNORED: [OptionSpec; 11] = [
     ignored("server-time-zone"),
 ];
 
-const USED: [OptionSpec; 12] = [
+const USED: [OptionSpec; 13] = [
     HOST,
     PORT,
     USERNAME,
@@ -86,6 +87,7 @@ const USED: [OptionSpec; 12] = [
     DATABASE,
     TABLE,
     STARTUP,
+    TYPES,
     TINYINT_IS_BOOLEAN,
     SSL_MODE,
     DEBEZIUM_SSL_MODE,

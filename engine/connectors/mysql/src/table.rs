@@ -7,8 +7,10 @@ use rainstorm_core::connector::ErrorPolicy;
 use rainstorm_core::connector::upstream::{RemoteName, Revision};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::{KeyPart, RemoteTable};
+use crate::catalog::{KeyPart, RemoteColumn, RemoteTable};
+use crate::foreign_keys::Reference;
 use crate::gtid::GtidSet;
+use crate::sql::is_same_column;
 use crate::types::{Column, ColumnType, RowBuilder};
 
 /// What a table is at one position in the log. It is stored with that position.
@@ -17,13 +19,15 @@ pub(crate) struct Definition {
     /// The columns that are read, in the order of the table's schema.
     pub(crate) columns: Vec<Column>,
     pub(crate) primary_key: Vec<KeyPart>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) references: Vec<Reference>,
 }
 
 /// Who reads a table.
 #[derive(Debug, Clone)]
 pub(crate) enum Usage {
     /// A shared source. If there is a `key`, changes are upserts and deletions by these columns.
-    Mirrored { key: Vec<usize>, ignores_new_columns: bool },
+    Mirrored { key: Vec<usize>, ignores_new_columns: bool, excluded: Vec<String> },
     /// A job, which has declared the columns that it reads. Changes have whole old rows.
     Declared(ErrorPolicy),
 }
@@ -71,7 +75,12 @@ impl Table {
 
     /// Returns the present form of the columns that are read, or else why the table cannot be read.
     pub(crate) fn columns_in(&self, present: &RemoteTable) -> Result<Vec<Column>, String> {
-        present.refusal.clone().map_or(Ok(()), Err)?;
+        let is_mirrored = matches!(self.usage, Usage::Mirrored { .. });
+        let refusal = if is_mirrored { present.refusal.clone() } else { present.refusal_of_job() };
+        refusal.map_or(Ok(()), Err)?;
+        if present.references != self.definition.references {
+            return Err("its foreign keys or their parents have changed".to_owned());
+        }
         let column = |(index, old): (usize, &Column)| {
             let name = &old.name;
             let found = present.column(name);
@@ -92,12 +101,15 @@ impl Table {
             let reason = "it was dropped or renamed, or the user has lost the SELECT privilege";
             return Some(Revision::Incompatible(reason.to_owned()));
         };
-        let wants_all = matches!(self.usage, Usage::Mirrored { ignores_new_columns: false, .. });
-        match self.columns_in(present) {
-            Err(reason) => Some(Revision::Incompatible(reason)),
-            Ok(read) => {
-                (wants_all && read.len() < present.columns.len()).then_some(Revision::NeedsCopy)
-            }
+        if let Err(reason) = self.columns_in(present) {
+            return Some(Revision::Incompatible(reason));
         }
+        let Usage::Mirrored { ignores_new_columns: false, excluded, .. } = &self.usage else {
+            return None;
+        };
+        let known = self.definition.columns.iter().map(|column| &column.name).chain(excluded);
+        let is_new =
+            |column: &RemoteColumn| !known.clone().any(|name| is_same_column(name, &column.name));
+        present.columns.iter().any(is_new).then_some(Revision::NeedsCopy)
     }
 }

@@ -255,6 +255,9 @@ pub trait SplitReader: Send {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committable(pub String);
 
+/// The start of the name of a run with which VERIFY makes the table of a sink equal to its input.
+pub const REPAIR_RUN: &str = "repair_";
+
 /// Identifies a commit. A repeated commit has the same id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitId {
@@ -338,6 +341,14 @@ pub trait Sink: Debug + Send + Sync {
     /// `External` or `Invalid`. The master shows a transient error to the user and tries again.
     async fn check_target(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns rows as they would be read back from the table, whose types may pad or round values.
+    ///
+    /// # Errors
+    /// `External` or `Invalid`.
+    async fn as_stored(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        Ok(rows)
     }
 
     /// Returns the background work on the table, if it needs any.

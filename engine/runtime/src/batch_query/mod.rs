@@ -16,6 +16,7 @@ mod over;
 mod queue;
 mod read_ahead;
 mod replay;
+mod resort;
 mod source;
 mod spilling_join;
 mod table;
@@ -58,6 +59,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::join_sides::with_small_sides_held;
 use self::memory::BudgetPool;
 use self::order::shows_order;
+pub use self::resort::{sorting, unsorted};
 pub(crate) use self::source::counting_source_of;
 pub use self::source::source_of;
 pub use self::table::BatchTable;
@@ -333,7 +335,7 @@ fn with_tables(
     let replaced = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(spec) = QueryTable::spec_of(&scan.source) else {
-            // It reads the previous rows of a recursive query.
+            // It reads a stream, or the previous rows of a recursive query.
             return Ok(Transformed::no(LogicalPlan::TableScan(scan)));
         };
         let table = BatchTable::counting(spec.clone(), connectors.clone(), counts.clone())

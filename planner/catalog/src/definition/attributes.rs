@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_core::connector::upstream::ColumnDetails;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ExternalTables, Mirror, PinnedColumns, SharedSource, SinkTarget, TableDefinition, ViewDetails,
+    ExternalTables, Mirror, Obstacles, PinnedColumns, SharedSource, SinkTarget, TableDefinition,
+    ViewDetails,
 };
 
 /// The kind of object that a [`TableDefinition`] belongs to.
@@ -89,6 +91,15 @@ pub struct Attributes {
     /// The URL of the relation that its rows have replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub predecessor: Option<String>,
+    /// The details of its columns that come from a source, also through a materialized view.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub details: BTreeMap<String, ColumnDetails>,
+    /// The columns of the indexes through which a source applies foreign keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub foreign_keys: Vec<Vec<String>>,
+    /// Why some readers of a mirrored table cannot continue.
+    #[serde(skip_serializing_if = "Obstacles::is_empty")]
+    pub obstacles: Obstacles,
 }
 
 /// An index of a table or a materialized view.
@@ -187,8 +198,9 @@ impl TableDefinition {
 
     /// Returns the columns of each index, as indices into the physical columns.
     pub fn index_columns(&self) -> Vec<Vec<usize>> {
-        let indexes = self.attributes.indexes.iter();
-        indexes.map(|index| self.physical_indices(&index.columns)).collect()
+        let declared = self.attributes.indexes.iter().map(|index| &index.columns);
+        let all = declared.chain(&self.attributes.foreign_keys);
+        all.map(|columns| self.physical_indices(columns)).collect()
     }
 
     /// Returns a plain table without its constraints and its attributes.
@@ -206,6 +218,9 @@ impl TableDefinition {
         self.attributes.indexes.clear();
         self.attributes.pins.clear();
         self.attributes.predecessor = None;
+        self.attributes.details.clear();
+        self.attributes.foreign_keys.clear();
+        self.attributes.obstacles = Obstacles::default();
         self.kind = TableKind::Plain;
     }
 }

@@ -3,6 +3,7 @@
 //! The definition of a view always describes the files of its served build. A layout for later builds
 //! waits beside its record, and takes effect when such a build is served.
 
+use rainstorm_core::connector::upstream::ColumnTypes;
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use rainstorm_core::graph::ScanRequest;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,17 @@ pub struct Layout {
     has_row_id: bool,
     /// See [`Materialization`].
     select: String,
+    /// Present if the types of its columns change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    types: Option<Types>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Types {
+    columns: ColumnTypes,
+    /// The SQL type of each column.
+    declared: Vec<String>,
 }
 
 /// The layout of the builds that are not served yet.
@@ -38,7 +50,18 @@ impl MaterializedView {
             kind_column: self.table.options.get(CHANGELOG_COLUMN).cloned(),
             has_row_id: self.record.has_row_id,
             select: self.record.select.clone(),
+            types: None,
         }
+    }
+
+    /// Returns its layout for the builds of an earlier definition, whose columns may have other types.
+    pub fn layout_replacing(&self, earlier: &Self) -> Layout {
+        let types = |view: &Self| Types {
+            columns: ColumnTypes(view.table.schema()),
+            declared: view.table.columns.iter().map(|column| column.declared.clone()).collect(),
+        };
+        let own = types(self);
+        Layout { types: (own.declared != types(earlier).declared).then_some(own), ..self.layout() }
     }
 
     /// Returns the view with a layout for `first_build` and later builds.
@@ -69,7 +92,14 @@ impl TableDefinition {
         let Some(NextLayout { layout, .. }) = next.filter(|next| next.first_build <= build) else {
             return;
         };
-        let Layout { key, kind_column, has_row_id, select } = layout;
+        let Layout { key, kind_column, has_row_id, select, types } = layout;
+        if let Some(Types { columns, declared }) = types {
+            let types = columns.0.fields().iter().zip(declared);
+            for (column, (field, declared)) in self.columns.iter_mut().zip(types) {
+                column.data_type = field.data_type().clone();
+                column.declared = declared;
+            }
+        }
         (record.has_row_id, record.select) = (has_row_id, select);
         self.primary_key = key;
         self.columns.iter_mut().for_each(|column| column.nullable = true);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use arrow::datatypes::DataType;
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::timeline::DIRECTORY;
-use rainstorm_core::connector::upstream::{RemoteName, Shape};
+use rainstorm_core::connector::upstream::{ColumnDetails, RemoteName, Selection, Shape};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
@@ -50,6 +50,57 @@ pub struct Mirror {
     pub remote: RemoteName,
     /// The newest generation, which is served once it is consistent.
     pub newest: u64,
+    /// The columns that new generations get.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub selection: Selection,
+    /// What new generations do with a value that does not fit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_error: OnError,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Mirror {
+    /// Creates the mirror of a table that has no copy yet.
+    pub fn new(remote: RemoteName) -> Self {
+        Self { remote, newest: 1, selection: Selection::default(), on_error: OnError::default() }
+    }
+
+    /// Returns whether the user has given it options.
+    pub fn has_options(&self) -> bool {
+        !is_default(&self.selection) || !is_default(&self.on_error)
+    }
+}
+
+/// What becomes of a value that does not fit the type of its mirrored column.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OnError {
+    /// It is stored as NULL. Views that read the column wait, and statements that read it are warned.
+    #[default]
+    Isolate,
+    /// It is NULL.
+    Null,
+    /// Its row is left out.
+    Skip,
+    /// The table stops.
+    Fail,
+}
+
+impl OnError {
+    /// The values of the option `on-error`.
+    pub const NAMES: [(&str, Self); 4] = [
+        ("isolate", Self::Isolate),
+        ("null", Self::Null),
+        ("skip", Self::Skip),
+        ("fail", Self::Fail),
+    ];
+
+    pub fn is_default(&self) -> bool {
+        is_default(self)
+    }
 }
 
 /// Identifies one generation of a mirrored table, or with table 0 the source's own relation.
@@ -147,7 +198,13 @@ impl TableDefinition {
         let mut table = Self::in_directory(name.to_owned(), id);
         table.columns.clear();
         for (index, field) in shape.columns.fields().iter().enumerate() {
-            let (name, declared) = (field.name().clone(), type_sql(field.data_type()));
+            let name = field.name().clone();
+            let details = shape.details.get(&name).cloned().unwrap_or_default();
+            let declared = details.declared.unwrap_or_else(|| type_sql(field.data_type()));
+            let for_queries = ColumnDetails { declared: None, is_virtual: false, ..details };
+            if !is_default(&for_queries) {
+                table.attributes.details.insert(name.clone(), for_queries);
+            }
             let others = table.columns.iter().map(|column| column.name.as_str());
             if name.contains(';') || others.chain(RESERVED).any(|it| it.eq_ignore_ascii_case(&name))
             {
@@ -172,6 +229,12 @@ impl TableDefinition {
             table.options.insert(CHANGELOG_COLUMN.to_owned(), RESERVED[0].to_owned());
             table.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());
         }
+        // A referenced key changes so rarely that a scan finds its rows.
+        let indexed =
+            shape.foreign_keys.iter().filter(|key| key.is_exact && key.on_delete.is_some());
+        let indexed =
+            indexed.map(|key| key.columns.clone()).filter(|columns| *columns != table.primary_key);
+        table.attributes.foreign_keys = indexed.collect();
         // Any of these may have been added after a file was written.
         let added: Vec<_> =
             table.columns.iter().filter(|it| it.nullable).map(|it| &*it.name).collect();

@@ -7,6 +7,7 @@ mod managed;
 mod materialized;
 mod metadata;
 mod mirrors;
+mod obstacles;
 mod pins;
 mod sink_spec;
 mod sinks;
@@ -38,7 +39,8 @@ pub use self::materialized::{
 };
 pub use self::metadata::Metadata;
 pub(crate) use self::mirrors::OWN_TABLE;
-pub use self::mirrors::{GenerationId, Mirror, SharedSource};
+pub use self::mirrors::{GenerationId, Mirror, OnError, SharedSource};
+pub use self::obstacles::{Obstacles, Waiting};
 pub use self::pins::PinnedColumns;
 pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
 pub use self::sinks::{AddedColumn, SinkTarget};

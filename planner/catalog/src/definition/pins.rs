@@ -36,14 +36,19 @@ impl TableDefinition {
 
     /// Returns the columns that a query sees, in their order.
     pub fn visible_columns(&self) -> Vec<&Column> {
-        let Some(names) = &self.attributes.visible_columns else {
-            return self.columns.iter().collect();
+        let is_shown = |column: &&Column| {
+            self.attributes.details.get(&column.name).is_none_or(|details| !details.is_hidden)
         };
-        names.iter().filter_map(|name| self.columns.iter().find(|it| it.name == *name)).collect()
+        let Some(names) = &self.attributes.visible_columns else {
+            return self.columns.iter().filter(is_shown).collect();
+        };
+        let named = |name: &String| self.columns.iter().find(|column| column.name == *name);
+        names.iter().filter_map(named).filter(is_shown).collect()
     }
 
     /// Returns whether a query sees other columns than it has.
     pub fn hides_columns(&self) -> bool {
         self.attributes.visible_columns.is_some()
+            || self.attributes.details.values().any(|details| details.is_hidden)
     }
 }

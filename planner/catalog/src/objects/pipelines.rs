@@ -50,6 +50,12 @@ impl Catalog {
         self.tables().find(|table| table.view_id() == Some(id))
     }
 
+    /// Returns why the newest build of a view cannot follow a mirrored table, if it cannot.
+    pub fn why_broken(&self, view: &crate::Materialization) -> Option<&str> {
+        let mut tables = view.followed.iter().filter_map(|name| self.exact_table(name));
+        tables.find_map(|table| table.attributes.obstacles.of_build(view))
+    }
+
     /// Returns its tables and materialized views.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<TableDefinition>> {
         self.relations().filter_map(|relation| match relation {

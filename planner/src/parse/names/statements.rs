@@ -163,6 +163,7 @@ fn of_pipeline_command(command: &mut PipelineCommand, visit: Visit<'_>) {
         | PipelineCommand::SetHistory(TableName { name, .. }, _)
         | PipelineCommand::Subscribe(Subscribe { relation: name, .. })
         | PipelineCommand::ShowHistory(name)
+        | PipelineCommand::Verify { name, .. }
         | PipelineCommand::Diff(name) => visit(name, Place::Existing),
         // The tables of a source are named within it.
         PipelineCommand::Source(..)

@@ -1,5 +1,7 @@
 //! Plans the statements about shared sources.
 
+mod table_options;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ use crate::steps::{PipelineStep, Step};
 use crate::syntax::{RemoteTable, SourceCommand, TableName, TableOption};
 use crate::table_options::check_unmasked;
 use crate::types::{identifier_sql, text_sql};
+use crate::verify::{Method, Verify};
 use crate::{infer, show};
 
 /// A source that a statement names.
@@ -27,6 +30,35 @@ struct Source {
     name: String,
     span: Span,
     record: SharedSource,
+}
+
+impl Source {
+    /// Describes these tables of its database, or else all.
+    fn list(&self, mirrors: Option<&[Mirror]>) -> Result<Vec<Listed>, SqlError> {
+        let requested = |mirror: &Mirror| (mirror.remote.clone(), mirror.selection.clone());
+        let names: Option<Vec<_>> = mirrors.map(|mirrors| mirrors.iter().map(requested).collect());
+        infer::remote_tables(&self.record, names.as_deref()).map_err(|error| error.or_at(self.span))
+    }
+}
+
+/// Refuses the tables whose foreign keys act on behalf of a parent that is not mirrored.
+fn refuse_orphans(listed: &mut [Listed], known: &[RemoteName]) {
+    loop {
+        let is_mirrored = |name: &RemoteName| {
+            known.contains(name)
+                || listed.iter().any(|table| table.name == *name && table.shape.is_ok())
+        };
+        let orphan = listed.iter().enumerate().find_map(|(index, table)| {
+            let key = table.shape.as_ref().ok()?.foreign_keys.iter().find(|key| !is_mirrored(&key.parent))?;
+            let reason = format!(
+                "its foreign key '{}' has CASCADE or SET NULL, whose changes the log omits; mirror its parent {} too",
+                key.name, key.parent
+            );
+            Some((index, reason))
+        });
+        let Some((index, reason)) = orphan else { return };
+        listed[index].shape = Err(reason);
+    }
 }
 
 fn invalid(span: Span, message: String) -> SqlError {
@@ -43,7 +75,7 @@ pub fn table_of_generation(
     id: &GenerationId,
     shape: &rainstorm_core::connector::upstream::Shape,
 ) -> Result<TableDefinition, String> {
-    TableDefinition::of_generation(name, id, shape, crate::parse::type_from_text)
+    TableDefinition::of_generation(name, id, shape, table_options::column_type)
 }
 
 impl ScriptPlanner<'_> {
@@ -72,6 +104,18 @@ impl ScriptPlanner<'_> {
             (Some(source), SourceCommand::ShowCreate) => {
                 self.push(Step::Rows(show::text_rows(["statement"], [[self.source_sql(&source)]])));
                 return Ok(());
+            }
+            (Some(source), SourceCommand::Flush) => {
+                self.push(Step::Pipeline(PipelineStep::FlushSource(source.record.id)));
+                return Ok(());
+            }
+            (Some(Source { name, record, .. }), &SourceCommand::Verify(repairs)) => {
+                let verify = Verify { name, repairs, method: Method::Source(record.id) };
+                self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
+                return Ok(());
+            }
+            (Some(source), SourceCommand::SetTable(table, options)) => {
+                self.set_table_options(&source, table, options)?
             }
             (Some(source), SourceCommand::Drop(cascades)) => {
                 self.drop_source(&source, *cascades)?
@@ -125,16 +169,22 @@ impl ScriptPlanner<'_> {
         named: Option<&[RemoteTable]>,
         is_new: bool,
     ) -> Result<String, SqlErrors> {
-        let remote = |table: &RemoteTable| RemoteName {
-            schema: table.schema.as_ref().map(|it| it.value.clone()).unwrap_or_default(),
-            table: table.name.value.clone(),
-        };
-        let names: Option<Vec<_>> = named.map(|tables| tables.iter().map(remote).collect());
-        let listed = infer::remote_tables(&source.record, names.as_deref())
-            .map_err(|it| it.or_at(source.span))?;
+        let mut mirrors = Vec::new();
+        for table in named.unwrap_or_default() {
+            let schema = table.schema.as_ref().map(|it| it.value.clone()).unwrap_or_default();
+            let mut mirror = Mirror::new(RemoteName { schema, table: table.name.value.clone() });
+            table_options::apply(&mut mirror, &table.options)?;
+            mirrors.push(mirror);
+        }
+        let mut listed = source.list(named.map(|_| &mirrors[..]))?;
+        for ((mirror, table), listed) in mirrors.iter().zip(named.unwrap_or_default()).zip(&listed)
+        {
+            table_options::check_columns(&mirror.selection, &table.options, listed)?;
+        }
         let known =
             self.session.catalog.tables_of_source(&source.record.id).filter_map(|it| it.mirror());
         let mut known: Vec<_> = known.map(|mirror| mirror.remote).collect();
+        refuse_orphans(&mut listed, &known);
         let mut awaited = Vec::new();
         if named.is_none() {
             source.record.skipped.clear();
@@ -146,7 +196,7 @@ impl ScriptPlanner<'_> {
             let table = if is_known {
                 Err("the source has it already".to_owned())
             } else {
-                self.mirror_of(&source, listed, written)
+                self.mirror_of(&source, listed, written.zip(mirrors.get(index)))
             };
             match (table, written) {
                 (Ok(table), _) => {
@@ -183,12 +233,12 @@ impl ScriptPlanner<'_> {
 
     /// Defines the next table of a source. The error says why it cannot be mirrored.
     fn mirror_of(
-        &self,
+        &mut self,
         source: &Source,
         listed: Listed,
-        written: Option<&RemoteTable>,
+        written: Option<(&RemoteTable, &Mirror)>,
     ) -> Result<TableDefinition, String> {
-        let alias = written.and_then(|table| table.alias.as_ref());
+        let alias = written.and_then(|(table, _)| table.alias.as_ref());
         let name =
             format!("{}.{}", source.name, alias.map_or(&listed.name.table, |alias| &alias.value));
         if self.session.catalog.relation(&name).is_some() {
@@ -199,9 +249,45 @@ impl ScriptPlanner<'_> {
             table: source.record.last_table + 1,
             number: 0,
         };
-        let mut table = table_of_generation(&name, &id, &listed.shape?)?;
-        table.set_mirror(&Mirror { remote: listed.name, newest: 1 });
+        let shape = listed.shape?;
+        let mut table = table_of_generation(&name, &id, &shape)?;
+        for (column, reason) in shape.left_out {
+            let message =
+                format!("column '{column}' of table {} is left out: {reason}", listed.name);
+            self.push(Step::Warning { message });
+        }
+        let options =
+            written.map_or_else(|| Mirror::new(listed.name.clone()), |(_, mirror)| mirror.clone());
+        table.set_mirror(&Mirror { remote: listed.name, ..options });
         Ok(table)
+    }
+
+    /// Changes the options of one table, and copies it again.
+    fn set_table_options(
+        &mut self,
+        source: &Source,
+        name: &Ident,
+        options: &[TableOption],
+    ) -> Result<String, SqlErrors> {
+        let (table, id) = self.table_of_source(source, name)?;
+        let mut table = Arc::unwrap_or_clone(table);
+        let mut mirror = table
+            .mirror()
+            .ok_or_else(|| invalid(name.span, format!("'{name}' is not mirrored")))?;
+        table_options::apply(&mut mirror, options)?;
+        for listed in source.list(Some(std::slice::from_ref(&mirror)))? {
+            table_options::check_columns(&mirror.selection, options, &listed)?;
+            let refused = |reason| {
+                invalid(name.span, format!("cannot mirror table {}: {reason}", listed.name))
+            };
+            table_of_generation(&table.name, &id, &listed.shape.clone().map_err(refused)?)
+                .map_err(refused)?;
+        }
+        mirror.newest += 1;
+        table.set_mirror(&mirror);
+        self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        self.put_source(source, vec![(id.table, mirror.newest)], false);
+        Ok(format!("source {} altered", source.name))
     }
 
     fn put_source(&mut self, source: &Source, awaited: Vec<(u64, u64)>, is_new: bool) {
@@ -324,11 +410,13 @@ impl ScriptPlanner<'_> {
             .collect();
         let catalog = &self.session.catalog;
         let table = |table: &Arc<TableDefinition>| {
+            let mirror = table.mirror()?;
+            let options = table_options::clause(&mirror);
             let (RemoteName { schema, table: remote }, own) =
-                (table.mirror()?.remote, catalog.split(&table.name).1);
+                (mirror.remote, catalog.split(&table.name).1);
             let alias =
                 if own == remote { String::new() } else { format!(" AS {}", identifier_sql(own)) };
-            Some(format!("{}.{}{alias}", identifier_sql(&schema), identifier_sql(&remote)))
+            Some(format!("{}.{}{alias}{options}", identifier_sql(&schema), identifier_sql(&remote)))
         };
         let tables: Vec<_> = catalog.tables_of_source(&record.id).filter_map(table).collect();
         let (name, options, tables) =

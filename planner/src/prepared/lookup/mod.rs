@@ -120,7 +120,11 @@ impl Shape {
             }
             columns.push(column);
         }
-        let is_plain = |column: &usize| !table.columns[*column].declared.starts_with("JSON");
+        let is_plain = |column: &usize| {
+            let column = &table.columns[*column];
+            !column.declared.starts_with("JSON")
+                && !table.attributes.details.contains_key(&column.name)
+        };
         let compared = self.compared.iter().map(|name| find(name).filter(is_plain));
         Some((columns, compared.collect::<Option<_>>()?))
     }

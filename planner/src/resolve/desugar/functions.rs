@@ -40,6 +40,7 @@ pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
 /// Flink's names for functions, each with DataFusion's name.
 pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] = &[
     ("GROUPING_ID", "grouping"),
+    ("GROUP_CONCAT", "string_agg"),
     ("LISTAGG", "string_agg"),
     ("SIGN", "signum"),
     ("TRUNCATE", "trunc"),

@@ -5,6 +5,7 @@ pub(super) mod dates;
 pub(super) mod expansion;
 pub(super) mod frame;
 pub(super) mod functions;
+pub(super) mod group_concat;
 pub(super) mod json;
 pub(super) mod like;
 pub(super) mod literal;

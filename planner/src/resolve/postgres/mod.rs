@@ -22,6 +22,7 @@ mod floats;
 mod from;
 mod jsonb;
 mod names;
+mod numeric_booleans;
 mod operators;
 mod query;
 mod rows;
@@ -39,6 +40,7 @@ pub(crate) use self::query::Target;
 pub(super) use self::select::{group_by_dependents, order_by_input};
 use rainstorm_catalog::syntax::pin::Pin;
 
+use self::numeric_booleans::as_numbers;
 use self::signatures::signatures;
 use super::Resolver;
 use super::expression::is_built_in;
@@ -73,6 +75,9 @@ impl Resolver<'_> {
 
     /// Translates an expression, and returns its kind.
     pub(super) fn translate(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        if scope.has_numeric_boolean() {
+            as_numbers(expr, scope);
+        }
         let is_new = |part: &Expr| {
             if self.is_new(part, scope) {
                 ControlFlow::Break(())

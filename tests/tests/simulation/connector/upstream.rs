@@ -11,8 +11,8 @@ use futures::{StreamExt as _, stream};
 use rainstorm_base::time::{Clock as _, Instant};
 use rainstorm_core::connector::Lease;
 use rainstorm_core::connector::upstream::{
-    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges, Shape,
-    Subscription, Upstream,
+    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges,
+    Selection, Shape, Subscription, Upstream,
 };
 use rainstorm_core::{Error, Result};
 use tokio::sync::watch;
@@ -35,7 +35,7 @@ pub(super) struct Transaction {
 
 fn shape(has_nullable_key: bool) -> Shape {
     let field = |name| Field::new(name, DataType::Int64, has_nullable_key || name != "id");
-    Shape { columns: Arc::new(Schema::new(["id", "k", "v"].map(field).to_vec())), key: vec![0] }
+    Shape::new(Arc::new(Schema::new(["id", "k", "v"].map(field).to_vec())), vec![0])
 }
 
 fn batch(shape: &Shape, rows: &[Row]) -> RecordBatch {
@@ -68,10 +68,10 @@ impl Upstream for Database {
         "public".to_owned()
     }
 
-    async fn list(&self, _names: Option<&[RemoteName]>) -> Result<Vec<Listed>> {
+    async fn list(&self, _names: Option<&[(RemoteName, Selection)]>) -> Result<Vec<Listed>> {
         self.call().await?;
         let name = RemoteName { schema: self.default_schema(), table: "orders".to_owned() };
-        Ok(vec![Listed { name, shape: Ok(shape(false)) }])
+        Ok(vec![Listed { name, shape: Ok(shape(false)), columns: Vec::new() }])
     }
 
     async fn lease(&self) -> Result<Option<Lease>> {
@@ -83,11 +83,17 @@ impl Upstream for Database {
         Ok(self.log.borrow().len().to_string())
     }
 
-    async fn subscribe(&self, name: &RemoteName, _kept: &SchemaRef) -> Result<Subscription> {
+    async fn subscribe(
+        &self,
+        name: &RemoteName,
+        selection: &Selection,
+        _kept: &SchemaRef,
+    ) -> Result<Subscription> {
         self.call().await?;
         Ok(Subscription {
             name: name.clone(),
             shape: shape(false),
+            selection: selection.clone(),
             estimated_rows: None,
             ignores_new_columns: false,
             state: String::new(),
@@ -118,13 +124,21 @@ impl Upstream for Database {
         self.call().await?;
         let copied = rows.last().map(|last| {
             let last_key = Some(last.id.to_string());
-            Ok(CopiedRows { rows: batch(&subscription.shape, &rows), last_key })
+            Ok(CopiedRows {
+                rows: batch(&subscription.shape, &rows),
+                last_key,
+                misfits: Vec::new(),
+            })
         });
         Ok(Copy {
             rows: stream::iter(copied).boxed(),
             includes: Box::new(move |transaction| number(transaction) < end),
             end: end.to_string(),
         })
+    }
+
+    async fn end_of_log(&self) -> Result<String> {
+        self.begin().await
     }
 
     fn has_passed(&self, position: &str, end: &str) -> bool {
@@ -166,7 +180,13 @@ impl Reader {
             let (rows, is_deletion): (Vec<_>, _) = transaction.changes.iter().copied().unzip();
             let transactions = vec![self.position.to_string().into(); rows.len()];
             let rows = batch(&shape(true), &rows);
-            let changes = RowChanges { rows, is_deletion, transactions, incomplete: Vec::new() };
+            let changes = RowChanges {
+                rows,
+                is_deletion,
+                transactions,
+                incomplete: Vec::new(),
+                misfits: Vec::new(),
+            };
             let is_skipped = self.position == SKIPPED_TRANSACTION
                 && self.database.world.has_mistake(Mistake::LogSkipsTransaction);
             let tables = (0..self.tables).filter(|_| !is_skipped);

@@ -235,6 +235,9 @@ pub(super) fn log_ddl(planned: &Planned) {
             Step::Pipeline(PipelineStep::CreateExternal { table, .. }) => {
                 format!("CREATE TABLE {}", table.name)
             }
+            Step::Pipeline(PipelineStep::Verify(verify)) if verify.repairs => {
+                format!("REPAIR of {}", verify.name)
+            }
             Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use rainstorm_catalog::Catalog;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Timeline, Timestamp};
 
 use super::ScriptRun;
 use super::reading::{Reader, Relations, view_behind};
+use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, send};
 use crate::session::floors::Floor;
 
@@ -16,8 +18,9 @@ use crate::session::floors::Floor;
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 
 impl ScriptRun {
-    /// Runs FLUSH.
-    pub(super) async fn flush(&self, events: &Events) -> Result<(), Stop> {
+    /// Runs FLUSH, perhaps only for the views of the source with an id. A view that is not running is then no
+    /// error, because applications that do not read it wait in this way too.
+    pub(super) async fn flush(&self, source: Option<&str>, events: &Events) -> Result<(), Stop> {
         let (scripts, mut reader) = (&self.scripts, self.session.reader());
         let timeline = scripts.timeline().await?;
         reader.floor.raise(timeline.confirmed_now().await?);
@@ -28,18 +31,25 @@ impl ScriptRun {
             it.served.is_some()
                 && view.draft().is_none_or(|it| !it.is_transient)
                 && !view.notifies()
+                && source.is_none_or(|source| reads_source(&view.name, source, &catalog.catalog))
         });
         let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
         let waits =
             names.iter().map(|name| scripts.relations.await_view(&timeline, name, floor, &reader));
         for warning in try_join_all(waits).await?.into_iter().flatten() {
-            if fails_if_behind {
+            if fails_if_behind && source.is_none() {
                 return Err(view_behind(&warning));
             }
             send(events, Event::Warning(warning)).await?;
         }
         send(events, Event::Message("FLUSH".to_owned())).await
     }
+}
+
+fn reads_source(view: &str, source: &str, catalog: &Catalog) -> bool {
+    let lineage = Lineage::of(catalog, view);
+    let mut tables = lineage.followed().filter_map(|name| catalog.exact_table(name));
+    tables.any(|table| table.generation().is_some_and(|generation| generation.source == source))
 }
 
 impl Relations {
@@ -57,10 +67,19 @@ impl Relations {
         loop {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let view = catalog.exact_table(name).filter(|view| view.is_materialized_view());
-            let found = view.and_then(|view| Some((view.kind_of_view(), view.managed()?)));
-            let Some((kind, view)) = found else { return Ok(None) };
-            if self.read(timeline, &[view], &reader, false).await?.warning.is_none()
-                && self.pipelines.await_publication(timeline, name, catalog, at).await?
+            let found = view.and_then(|view| Some((view, view.managed()?)));
+            let Some((view, relation)) = found else { return Ok(None) };
+            let kind = view.kind_of_view();
+            let read = self.read(timeline, &[relation], &reader, false).await;
+            // A new build may have other columns.
+            if read.is_err()
+                && self.planner.catalog.snapshot().await?.catalog.exact_table(name) != Some(view)
+            {
+                continue;
+            }
+            if read?.warning.is_none()
+                && (!view.is_sink_into_catalog()
+                    || self.pipelines.await_publication(timeline, view, at).await?)
             {
                 return Ok(None);
             }

@@ -11,6 +11,7 @@ use rainstorm_planner::steps::PipelineStep;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
+use super::differences::verify_columns;
 use super::history::history_columns;
 use super::pipelines::resigned;
 use super::sources::status::source_columns;
@@ -27,6 +28,7 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         PipelineStep::Diff { schema, .. } => Some(Arc::clone(schema)),
         PipelineStep::ShowSinks(_) => Some(sink_columns()),
         PipelineStep::ShowSources => Some(source_columns()),
+        PipelineStep::Verify(_) => Some(verify_columns()),
         PipelineStep::ShowHistory(_) => Some(history_columns()),
         PipelineStep::Draft { .. }
         | PipelineStep::Apply(_)
@@ -34,6 +36,8 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         | PipelineStep::CreateExternal { .. }
         | PipelineStep::SetHistory(..)
         | PipelineStep::TerminateSession(_)
+        | PipelineStep::FlushSource(_)
+        | PipelineStep::WarnOfOtherRows(_)
         | PipelineStep::Source { .. } => None,
     }
 }
@@ -45,6 +49,7 @@ pub(super) fn changes_catalog(step: &PipelineStep) -> bool {
             step,
             PipelineStep::CheckPython(_)
                 | PipelineStep::CreateExternal { .. }
+                | PipelineStep::FlushSource(_)
                 | PipelineStep::TerminateSession(_)
         )
 }
@@ -93,6 +98,9 @@ impl ScriptRun {
             PipelineStep::Source { id, awaited, is_new } => {
                 self.await_source(id, awaited, *is_new, events).boxed()
             }
+            PipelineStep::FlushSource(id) => self.flush_source(id, events).boxed(),
+            PipelineStep::Verify(verify) => self.verify(verify, events).boxed(),
+            PipelineStep::WarnOfOtherRows(check) => self.warn_of_other_rows(check, events).boxed(),
             PipelineStep::SetHistory(relation, length) => {
                 return Ok(scripts.timeline().await?.set_history(relation, *length).await?);
             }

@@ -155,7 +155,7 @@ impl Scripts {
         // An embedded cluster resumes no jobs by itself, but its sessions need current views.
         planned.shared_catalog().inspect(|_| self.pipelines.reconcile_views());
         if may_remove_privileges(planned) {
-            Box::pin(self.pipelines.await_forbidden_sinks()).await;
+            Box::pin(self.pipelines.await_forbidden_builds()).await;
         }
     }
 }

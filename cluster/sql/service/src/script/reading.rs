@@ -34,6 +34,8 @@ use crate::table_paths;
 
 /// How often a statement looks whether a view that is being rebuilt has its new rows.
 const REBUILD_INTERVAL: Duration = Duration::from_millis(20);
+const READS_NEWEST: &str =
+    "the statement reads the newest rows, which may disagree with other tables and views";
 
 /// A session as it reads.
 #[derive(Debug, Clone)]
@@ -55,8 +57,10 @@ impl Reader {
 pub(crate) struct Read {
     /// By the URLs with which the statement was planned.
     pub(crate) snapshots: BTreeMap<String, Snapshot>,
-    /// Set if they have no timestamp in common.
+    /// Set if they have no timestamp in common, or a table of a source is not current.
     pub(crate) warning: Option<String>,
+    /// Whether they have none in common.
+    pub(crate) is_behind: bool,
 }
 
 /// The tables and views of one leader, as its statements read them.
@@ -142,10 +146,9 @@ impl Relations {
             let snapshot = moment.snapshots.get_mut(served.url())?.clone();
             Some((planned.url().to_owned(), snapshot))
         });
-        let warning = warning.map(|warning| {
-            format!("{warning}; the statement reads the newest rows, which may disagree with other tables and views")
-        });
-        Ok(Read { snapshots: snapshots.collect(), warning: warning.or(fault) })
+        let is_behind = warning.is_some();
+        let warning = warning.map(|warning| format!("{warning}; {READS_NEWEST}")).or(fault);
+        Ok(Read { snapshots: snapshots.collect(), warning, is_behind })
     }
 
     /// Returns the relations that are served in the place of these, and the warnings about the tables of
@@ -289,17 +292,27 @@ impl ScriptRun {
     ) -> Result<ConnectorContext, Stop> {
         self.pin_transaction().boxed().await?;
         let scans: Vec<_> = queries.iter().flat_map(|query| tables_of(query)).collect();
-        let reads_files = |scan: &SourceSpec| {
-            ManagedScan::of(&scan.options).ok().flatten().is_some_and(|it| it.reads == Reads::Files)
-        };
-        let (needs_pins, mut context) =
-            (scans.iter().any(reads_files), self.context_with_sessions(&scans)?);
+        let context = self.context_with_sessions(&scans)?;
         let Some((timeline, read)) = self.read_scans(scans, false, events).await? else {
             for query in queries {
                 in_one_partition_if_small(query, |_| None);
             }
             return Ok(context);
         };
+        Self::prepare_read(queries, are_shown, (&timeline, read), context).await
+    }
+
+    /// Like [`prepare_queries`](Self::prepare_queries), for relations that have been read.
+    pub(super) async fn prepare_read(
+        queries: &mut [&mut Arc<BatchQuery>],
+        are_shown: bool,
+        (timeline, read): (&Arc<Timeline>, Read),
+        mut context: ConnectorContext,
+    ) -> Result<ConnectorContext, Stop> {
+        let reads_files = |scan: SourceSpec| {
+            ManagedScan::of(&scan.options).ok().flatten().is_some_and(|it| it.reads == Reads::Files)
+        };
+        let needs_pins = queries.iter().flat_map(|query| tables_of(query)).any(reads_files);
         for query in queries.iter_mut().filter(|_| needs_pins) {
             **query = pinned_query(query, &read)?;
         }
@@ -309,7 +322,7 @@ impl ScriptRun {
         };
         let mut answered = IndexedRows::default();
         for query in queries.iter_mut() {
-            answered.answer(query, are_shown, &timeline, &read.snapshots, &context).boxed().await?;
+            answered.answer(query, are_shown, timeline, &read.snapshots, &context).boxed().await?;
             in_one_partition_if_small(query, |url| Some(read.snapshots.get(url)?.estimated_rows()));
             **query = Arc::new(with_small_sides_held(query, size_of).map_err(Error::of_query)?);
         }

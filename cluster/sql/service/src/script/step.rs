@@ -123,7 +123,7 @@ impl ScriptRun {
                 lock(&self.session.reader).settings = settings;
                 Ok(())
             }
-            Step::Flush => self.waiting(timeout, events, self.flush(events).boxed()).await,
+            Step::Flush => self.waiting(timeout, events, self.flush(None, events).boxed()).await,
             Step::Transaction(step) => self.transaction_step(step, timeout, events).boxed().await,
             Step::Job(plan) => self.job_step(number, *plan, timeout, zone, events).boxed().await,
         }
@@ -153,7 +153,7 @@ impl ScriptRun {
     async fn user_step(&self, command: UserCommand, events: &Events) -> Result<(), Stop> {
         let users = &self.scripts.planner.users;
         users.execute(command, self.session.user.as_ref(), &self.session.accounts, events).await?;
-        self.scripts.pipelines.await_forbidden_sinks().boxed().await;
+        self.scripts.pipelines.await_forbidden_builds().boxed().await;
         Ok(())
     }
 

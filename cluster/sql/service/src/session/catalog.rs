@@ -413,12 +413,22 @@ fn check_storable(
         && indexes.any(|index| index.unique.is_some() || !index.included.is_empty())
     {
         "an index with UNIQUE or INCLUDE"
+    } else if form != Form::Typed && tables.clone().any(|table| has_new_source_options(table)) {
+        "the option 'types' of a source, or an option of its table,"
     } else {
         return Ok(());
     };
     Err(Error::Invalid(format!(
         "{feature} needs release 0.4 on every node; finish the upgrade first"
     )))
+}
+
+fn has_new_source_options(table: &rainstorm_catalog::TableDefinition) -> bool {
+    let has_types = |source: rainstorm_catalog::SharedSource| {
+        source.options.contains_key(rainstorm_core::connector::upstream::TYPES.key)
+    };
+    table.mirror().is_some_and(|mirror| mirror.has_options())
+        || table.shared_source().is_some_and(has_types)
 }
 
 fn write_failed(error: object_store::Error) -> Error {

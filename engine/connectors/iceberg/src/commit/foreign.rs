@@ -41,7 +41,7 @@ pub(crate) async fn check_rows(
     let changed = |how: String| {
         Err(Error::Invalid(format!(
             "another writer has changed its rows ({how}), so upserts cannot keep it equal to their \
-             input; roll it back to snapshot {} and resume, or start again with 'sink.replace-rows' = 'true'",
+             input; roll it back to snapshot {} or run VERIFY SINK … REPAIR, and resume; or start again with 'sink.replace-rows' = 'true'",
             last.snapshot
         )))
     };

@@ -2,6 +2,7 @@
 //! and outlives it.
 
 use rainstorm_core::Result;
+use rainstorm_core::connector::REPAIR_RUN;
 use rainstorm_core::time::{DAY_MS, TimestampMs};
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,14 @@ impl Progress {
         let key = Self::property(owner);
         let Some(json) = table.properties.get(&key) else { return Ok(Self::default()) };
         stored::decode(&format!("the property '{key}'"), json)
+    }
+
+    /// Returns the last commit after which the table had the sink's rows: its own, or a later repair.
+    pub(crate) fn or_later_repair(self, table: &Metadata) -> Self {
+        let prefix = format!("{PREFIX}{REPAIR_RUN}");
+        let repairs = table.properties.iter().filter(|(key, _)| key.starts_with(&prefix));
+        let repairs = repairs.filter_map(|(_, json)| stored::decode::<Self>("", json).ok());
+        repairs.chain([self]).max_by_key(|commit| commit.sequence_number).unwrap_or(self)
     }
 
     /// Returns the updates that store this progress, and remove that of jobs that finished long ago.

@@ -2,6 +2,7 @@
 
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::OperatorId;
+use rainstorm_core::connector::REPAIR_RUN;
 
 use crate::spec::metadata::Metadata;
 
@@ -28,7 +29,9 @@ pub(crate) struct Names {
 
 impl Owner {
     pub(crate) fn new(run: &str, sink: OperatorId) -> Self {
-        Self(blake3::hash(format!("{run}/{}", sink.0).as_bytes()).to_hex()[..24].to_owned())
+        let hash = blake3::hash(format!("{run}/{}", sink.0).as_bytes()).to_hex();
+        let mark = if run.starts_with(REPAIR_RUN) { REPAIR_RUN } else { "" };
+        Self(format!("{mark}{}", &hash[..24]))
     }
 
     pub(crate) fn names(&self, stamp: Stamp, table: &Metadata) -> Names {

@@ -7,14 +7,14 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{BinaryProtocol, QueryResult, Row};
 use rainstorm_core::Result;
 use rainstorm_core::connector::RejectedRow;
-use rainstorm_core::connector::upstream::KeyRange;
+use rainstorm_core::connector::upstream::{KeyRange, Misfit};
 use rainstorm_core::time::ClockRef;
 
 use super::range;
 use crate::connection::{Connection, within};
 use crate::error::{of_client, permanent};
 use crate::table::Table;
-use crate::types::{Cell, Column, RowBuilder};
+use crate::types::{BuiltRows, Cell, Column, RowBuilder};
 
 /// How long the server may take for the rows of one batch.
 const BATCH_TIMEOUT: Duration = Duration::from_mins(2);
@@ -23,6 +23,7 @@ pub(crate) struct ScannedRows {
     pub(crate) columns: Vec<ArrayRef>,
     pub(crate) count: usize,
     pub(crate) rejected: Vec<RejectedRow>,
+    pub(crate) misfits: Vec<Misfit>,
     /// The key of the last row, if the table has one.
     pub(crate) last_key: Option<String>,
 }
@@ -58,8 +59,9 @@ impl<'a> Scan<'a> {
         let last = within(&self.clock.clone(), BATCH_TIMEOUT, self.fill()).await?;
         let Some(last) = last else { return Ok(None) };
         let key = range::encode_key(self.table.key(), &self.columns, &cells(&last, &self.columns)?);
-        let (count, (columns, rejected)) = (self.builder.rows(), self.builder.finish()?);
-        Ok(Some(ScannedRows { columns, count, rejected, last_key: key }))
+        let count = self.builder.rows();
+        let BuiltRows { columns, rejected, misfits } = self.builder.finish()?;
+        Ok(Some(ScannedRows { columns, count, rejected, misfits, last_key: key }))
     }
 
     /// Reads until the batch is full, and returns its last row.

@@ -6,17 +6,16 @@ use arrow::array::ArrayRef;
 use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
 use rainstorm_core::Result;
 use rainstorm_core::connector::RejectedRow;
-use rainstorm_core::connector::upstream::TransactionId;
+use rainstorm_core::connector::upstream::{Misfit, TransactionId};
 use rainstorm_core::time::TimestampMs;
 
 use super::bytes::Bytes;
 use super::layout::Layout;
 use super::statement::{Effect, Modification};
-use crate::catalog::CASCADE_REMEDY;
 use crate::settings::Settings;
 use crate::sql::is_same_column;
 use crate::table::{OTHER_KEY, Table, retyped};
-use crate::types::{Cell, Kind, RowBuilder};
+use crate::types::{BuiltRows, Cell, Kind, RowBuilder};
 
 /// Changes of one table, in the order of the log.
 #[derive(Default)]
@@ -27,6 +26,7 @@ pub(crate) struct ChangedRows {
     /// The commit time of each row.
     pub(crate) times: Vec<TimestampMs>,
     pub(crate) rejected: Vec<RejectedRow>,
+    pub(crate) misfits: Vec<Misfit>,
 }
 
 pub(super) struct Changes {
@@ -35,6 +35,36 @@ pub(super) struct Changes {
     layout: Option<(Vec<u8>, Layout)>,
     builder: RowBuilder,
     rows: ChangedRows,
+}
+
+/// Passes the old and the new cells of each row of an event to `take`. `width` columns are read.
+pub(super) fn each_row<'a>(
+    layout: Option<&'a Layout>,
+    event: &'a RowsEventData<'_>,
+    width: usize,
+    mut take: impl FnMut(Option<&mut [Cell<'a>]>, Option<&[Cell<'a>]>) -> Result<(), String>,
+) -> Result<(), String> {
+    let (before, after) = (event.columns_before_image(), event.columns_after_image());
+    if matches!(event, RowsEventData::PartialUpdateRowsEvent(_)) {
+        return Err("a session with binlog_row_value_options = PARTIAL_JSON changed it".to_owned());
+    }
+    if before.into_iter().chain(after).any(|present| !present.all()) {
+        return Err("a session whose binlog_row_image is not FULL changed it".to_owned());
+    }
+    let malformed = || "the log has a row of it that cannot be decoded".to_owned();
+    let layout = layout.ok_or_else(malformed)?;
+    let mut bytes = Bytes(event.rows_data());
+    let mut old = vec![Cell::Null; width];
+    let mut new = old.clone();
+    while !bytes.0.is_empty() {
+        for (image, cells) in [(before, &mut old), (after, &mut new)] {
+            if image.is_some() {
+                layout.decode(&mut bytes, cells).ok_or_else(malformed)?;
+            }
+        }
+        take(before.map(|_| &mut old[..]), after.map(|_| &new[..]))?;
+    }
+    Ok(())
 }
 
 impl Changes {
@@ -57,20 +87,7 @@ impl Changes {
         transaction: &TransactionId,
         time: TimestampMs,
     ) -> Result<(), String> {
-        let (before, after) = (event.columns_before_image(), event.columns_after_image());
-        if matches!(event, RowsEventData::PartialUpdateRowsEvent(_)) {
-            return Err(
-                "a session with binlog_row_value_options = PARTIAL_JSON changed it".to_owned()
-            );
-        }
-        if before.into_iter().chain(after).any(|present| !present.all()) {
-            return Err("a session whose binlog_row_image is not FULL changed it".to_owned());
-        }
-        let malformed = || "the log has a row of it that cannot be decoded".to_owned();
-        let (_, layout) = self.layout.as_ref().ok_or_else(malformed)?;
-        let (key, mut bytes) = (self.table.key(), Bytes(event.rows_data()));
-        let mut old = vec![Cell::Null; self.table.definition.columns.len()];
-        let mut new = old.clone();
+        let key = self.table.key();
         let mut push = |cells: &[Cell<'_>], is_deletion| {
             if self.builder.push(cells, is_deletion)? {
                 self.rows.is_deletion.push(is_deletion);
@@ -79,25 +96,18 @@ impl Changes {
             }
             Ok::<_, String>(())
         };
-        while !bytes.0.is_empty() {
-            for (image, cells) in [(before, &mut old), (after, &mut new)] {
-                if image.is_some() {
-                    layout.decode(&mut bytes, cells).ok_or_else(malformed)?;
-                }
-            }
-            let is_replaced =
-                after.is_some() && !key.is_empty() && key.iter().all(|i| old[*i] == new[*i]);
-            if before.is_some() && !is_replaced {
-                // With a key, a deletion must not fail on another value that does not fit.
+        let layout = self.layout.as_ref().map(|(_, layout)| layout);
+        each_row(layout, event, self.table.definition.columns.len(), |old, new| {
+            if let Some(old) = old
+                && !new.is_some_and(|new| !key.is_empty() && key.iter().all(|i| old[*i] == new[*i]))
+            {
+                // With a key, a deletion has no other values.
                 let unneeded = (0..old.len()).filter(|i| !key.is_empty() && !key.contains(i));
                 unneeded.for_each(|index| old[index] = Cell::Null);
-                push(&old, true)?;
+                push(old, true)?;
             }
-            if after.is_some() {
-                push(&new, false)?;
-            }
-        }
-        Ok(())
+            new.map_or(Ok(()), |new| push(new, false))
+        })
     }
 
     /// Follows a statement that defines the table.
@@ -106,10 +116,9 @@ impl Changes {
         match effect {
             Effect::Break(reason) => Err((*reason).to_owned()),
             Effect::DropKey => Err(OTHER_KEY.to_owned()),
-            Effect::AddCascade if !settings.logs_cascades => Err(format!(
-                "it has got a foreign key with CASCADE or SET NULL, whose changes MySQL's log \
-                 omits; {CASCADE_REMEDY}"
-            )),
+            Effect::AddCascade if !settings.logs_cascades => Err(
+                "it has got a foreign key with CASCADE or SET NULL, whose changes MySQL's log omits".to_owned(),
+            ),
             Effect::RemoveColumn(name) if self.index_of(name).is_some() => {
                 Err(format!("column '{name}' was dropped or renamed"))
             }
@@ -154,7 +163,7 @@ impl Changes {
         if self.builder.is_empty() {
             return Ok(None);
         }
-        let (columns, rejected) = self.builder.finish()?;
-        Ok(Some(ChangedRows { columns, rejected, ..std::mem::take(&mut self.rows) }))
+        let BuiltRows { columns, rejected, misfits } = self.builder.finish()?;
+        Ok(Some(ChangedRows { columns, rejected, misfits, ..std::mem::take(&mut self.rows) }))
     }
 }

@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mysql_async::binlog::events::{
-    Event as LogEvent, EventData, GtidEvent, QueryEvent, RowsEventData, TableMapEvent,
+    Event as LogEvent, EventData, GtidEvent, RowsEventData, TableMapEvent,
 };
 use mysql_async::binlog::{EventFlags, EventType};
 use rainstorm_core::Error;
-use rainstorm_core::connector::upstream::{HasHistory, RemoteName, Revision, TransactionId};
+use rainstorm_core::connector::upstream::{
+    HasHistory, ParentChanges, RemoteName, Revision, TransactionId,
+};
 use rainstorm_core::time::TimestampMs;
 
 use super::changes::{ChangedRows, Changes};
+use super::parents::Parent;
 use super::position::{LogPosition, START_AGAIN, Witness};
 use super::statement::{Effect, Statement};
+use super::writes;
 use crate::error::permanent;
 use crate::settings::Settings;
 use crate::sql::SqlMode;
@@ -24,7 +28,7 @@ const LARGE_TRANSACTION_BYTES: u64 = 64 << 10;
 /// The code of the second form of a heartbeat, which the client library does not know.
 const HEARTBEAT_V2: u8 = 41;
 
-const WRITTEN_BY_STATEMENT: &str =
+pub(super) const WRITTEN_BY_STATEMENT: &str =
     "a session whose binlog_format is not ROW ran a statement that may have changed it";
 const WRITTEN_BY_XA: &str = "an XA transaction may have changed it, which is not supported";
 const ROLLED_BACK: &str = "the log has changes of it that may have been rolled back, because their \
@@ -34,6 +38,7 @@ const ROLLED_BACK: &str = "the log has changes of it that may have been rolled b
 pub(crate) enum Event {
     Rows(usize, ChangedRows),
     Truncation(usize, TransactionId),
+    Cascade(usize, ParentChanges),
     End(End),
     /// The last event. Those since the last end are void.
     Revised(usize, Revision),
@@ -60,7 +65,7 @@ impl From<Error> for Stop {
     }
 }
 
-fn incompatible(table: usize) -> impl Fn(String) -> Stop {
+pub(super) fn incompatible(table: usize) -> impl Fn(String) -> Stop {
     move |reason| Stop::Revised(table, Box::new(Revision::Incompatible(reason)))
 }
 
@@ -78,17 +83,31 @@ struct Transaction {
     /// Whether it has begun with a statement. Otherwise its first statement is its only one.
     has_begun: bool,
     has_savepoint: bool,
-    /// The tables that the number of each table map stands for.
-    maps: BTreeMap<u64, Vec<usize>>,
+    /// The tables and the parents that the number of each table map stands for.
+    maps: BTreeMap<u64, [Vec<usize>; 2]>,
     changed: BTreeSet<usize>,
     changed_after_savepoint: BTreeSet<usize>,
     /// The id of an XA transaction, and all tables that it has written.
     xa: Option<(String, BTreeSet<RemoteName>)>,
 }
 
+impl Transaction {
+    fn note_change(&mut self, table: usize) {
+        self.changed.insert(table);
+        if self.has_savepoint {
+            self.changed_after_savepoint.insert(table);
+        }
+    }
+}
+
 pub(super) struct Interpreter {
     settings: Settings,
     tables: Vec<Changes>,
+    parents: Vec<Parent>,
+    /// The indices in `parents`, by their folded names.
+    parents_by_name: BTreeMap<RemoteName, Vec<usize>>,
+    /// Whether a parent has changes. They follow all collected changes of the tables with foreign keys.
+    has_cascades: bool,
     has_history: HasHistory,
     /// The indices of the tables, by their folded names.
     by_name: BTreeMap<RemoteName, Vec<usize>>,
@@ -104,6 +123,8 @@ pub(super) struct Interpreter {
     has_commits: bool,
     /// The tables that statements have defined since the last end.
     pub(super) altered: BTreeSet<usize>,
+    /// The targets of the statements since the last end, each with a table that it may have written too.
+    pub(super) written: BTreeMap<RemoteName, usize>,
     pub(super) output: Vec<Event>,
 }
 
@@ -115,12 +136,23 @@ impl Interpreter {
         has_history: HasHistory,
     ) -> Self {
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
+        let (mut parents, mut parents_by_name) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for (index, table) in tables.iter().enumerate() {
+            for (number, reference) in table.definition.references.iter().enumerate() {
+                parents_by_name
+                    .entry(settings.folded_name(&reference.key.parent))
+                    .or_default()
+                    .push(parents.len());
+                parents.push(Parent::new(index, table, number));
+            }
             by_name.entry(settings.folded_name(&table.name)).or_default().push(index);
         }
         Self {
             settings,
             tables: tables.into_iter().map(Changes::new).collect(),
+            parents,
+            parents_by_name,
+            has_cascades: false,
             has_history,
             by_name,
             witness: position.witness.clone(),
@@ -130,6 +162,7 @@ impl Interpreter {
             is_in_transaction: false,
             has_commits: false,
             altered: BTreeSet::new(),
+            written: BTreeMap::new(),
             output: Vec::new(),
         }
     }
@@ -145,12 +178,15 @@ impl Interpreter {
     /// Returns whether the last transaction may not share its end with later ones.
     pub(super) fn needs_end(&self) -> bool {
         let mut changed = self.transaction.changed.iter().copied();
-        !self.altered.is_empty() || (self.has_commits && changed.any(&*self.has_history))
+        !self.altered.is_empty()
+            || !self.written.is_empty()
+            || (self.has_commits && changed.any(&*self.has_history))
     }
 
     /// Passes on all changes and the position. It is called between transactions.
     pub(super) fn end(&mut self) -> Result<(), Stop> {
         (0..self.tables.len()).try_for_each(|index| self.flush(index))?;
+        self.flush_cascades()?;
         let altered = std::mem::take(&mut self.altered).into_iter();
         let definitions = altered.map(|it| (it, self.table(it).definition.clone())).collect();
         let end = End { position: self.position.clone(), definitions, time: self.time };
@@ -166,6 +202,19 @@ impl Interpreter {
 
     fn flush(&mut self, index: usize) -> Result<(), Stop> {
         self.output.extend(self.tables[index].take()?.map(|rows| Event::Rows(index, rows)));
+        Ok(())
+    }
+
+    fn flush_cascades(&mut self) -> Result<(), Stop> {
+        if !std::mem::take(&mut self.has_cascades) {
+            return Ok(());
+        }
+        for index in 0..self.parents.len() {
+            self.flush(self.parents[index].child)?;
+        }
+        for parent in &mut self.parents {
+            self.output.extend(parent.take()?.map(|changes| Event::Cascade(parent.child, changes)));
+        }
         Ok(())
     }
 
@@ -200,11 +249,13 @@ impl Interpreter {
     /// The client library supplies the events within a compressed transaction.
     fn continue_transaction(&mut self, data: &EventData<'_>, bytes: &[u8]) -> Result<(), Stop> {
         match data {
-            EventData::QueryEvent(query) => return self.statement(query),
+            EventData::QueryEvent(query) => {
+                return self.statement(&query.query(), &query.schema(), query.status_vars_raw());
+            }
             EventData::TableMapEvent(map) => return self.describe(bytes, map),
             EventData::RowsEvent(rows) => return self.change(rows),
-            EventData::ExecuteLoadQueryEvent(_) => {
-                return self.refuse(WRITTEN_BY_STATEMENT, |_| true);
+            EventData::ExecuteLoadQueryEvent(load) => {
+                return self.statement(&load.query(), &load.schema(), load.status_vars_raw());
             }
             EventData::IncidentEvent(_) => {
                 self.refuse("the server reports that its log lacks changes", |_| true)?;
@@ -274,6 +325,13 @@ impl Interpreter {
         indices.copied().filter(|index| self.applies_to(*index)).collect()
     }
 
+    /// Returns the parents with this name to whose children the transaction applies.
+    fn parents_named(&self, name: &RemoteName) -> Vec<usize> {
+        let indices =
+            self.parents_by_name.get(&self.settings.folded_name(name)).into_iter().flatten();
+        indices.copied().filter(|index| self.applies_to(self.parents[*index].child)).collect()
+    }
+
     /// Stops at the first table that the transaction applies to, and whose folded name is affected.
     fn refuse(&self, reason: &str, is_affected: impl Fn(&RemoteName) -> bool) -> Result<(), Stop> {
         let affected = self.by_name.iter().filter(|(name, _)| is_affected(name));
@@ -287,10 +345,15 @@ impl Interpreter {
         for index in &tables {
             self.tables[*index].describe(bytes, map).map_err(incompatible(*index))?;
         }
+        let parents = self.parents_named(&name);
+        for index in &parents {
+            let parent = &mut self.parents[*index];
+            parent.describe(bytes, map).map_err(incompatible(parent.child))?;
+        }
         if let Some((_, written)) = &mut self.transaction.xa {
             written.insert(self.settings.folded_name(&name));
         }
-        self.transaction.maps.insert(map.table_id(), tables);
+        self.transaction.maps.insert(map.table_id(), [tables, parents]);
         Ok(())
     }
 
@@ -298,29 +361,58 @@ impl Interpreter {
         if rows.rows_data().is_empty() {
             return Ok(());
         }
-        let tables = self.transaction.maps.get(&rows.table_id()).cloned();
-        for index in tables.ok_or_else(|| malformed("rows have no table map"))? {
+        let mapped = self.transaction.maps.get(&rows.table_id()).cloned();
+        let [tables, parents] = mapped.ok_or_else(|| malformed("rows have no table map"))?;
+        for index in tables {
+            if !self.table(index).definition.references.is_empty() {
+                self.flush_cascades()?;
+            }
             let transaction = &mut self.transaction;
             let changed = self.tables[index].change(rows, &transaction.id, transaction.time);
             changed.map_err(incompatible(index))?;
-            transaction.changed.insert(index);
-            if transaction.has_savepoint {
-                transaction.changed_after_savepoint.insert(index);
-            }
+            transaction.note_change(index);
             if self.tables[index].is_full() {
                 self.flush(index)?;
+            }
+        }
+        for index in parents {
+            let parent = &mut self.parents[index];
+            if parent.change(rows, &self.transaction.id).map_err(incompatible(parent.child))? {
+                self.transaction.note_change(parent.child);
+                self.has_cascades = true;
+            }
+            if parent.is_full() {
+                self.flush_cascades()?;
             }
         }
         Ok(())
     }
 
-    fn statement(&mut self, query: &QueryEvent<'_>) -> Result<(), Stop> {
+    /// Takes a statement whose rows the log lacks.
+    fn write(&mut self, targets: Option<Vec<RemoteName>>, variables: &[u8]) -> Result<(), Stop> {
+        let databases = writes::databases(variables);
+        let is_used = |name: &RemoteName| {
+            databases
+                .as_ref()
+                .is_none_or(|used| used.iter().any(|it| self.settings.folded(it) == name.schema))
+        };
+        let Some(targets) = targets else { return self.refuse(WRITTEN_BY_STATEMENT, is_used) };
+        let used = self.by_name.iter().filter(|(name, _)| is_used(name)).flat_map(|(_, all)| all);
+        let other = used.copied().find(|index| self.applies_to(*index));
+        for target in targets {
+            refuse_first(&self.named(&target), WRITTEN_BY_STATEMENT)?;
+            self.written.extend(other.map(|other| (target, other)));
+        }
+        Ok(())
+    }
+
+    fn statement(&mut self, text: &str, database: &str, variables: &[u8]) -> Result<(), Stop> {
         // The session's flags are the first status variable, and its SQL mode is the second.
-        let mode = match query.status_vars_raw() {
+        let mode = match variables {
             [0, _, _, _, _, 1, mode @ ..] => mode.first_chunk().copied().map(u64::from_le_bytes),
             _ => None,
         };
-        match Statement::parse(&query.query(), &query.schema(), SqlMode(mode.unwrap_or_default())) {
+        match Statement::parse(text, database, SqlMode(mode.unwrap_or_default())) {
             Statement::Begin => self.transaction.has_begun = true,
             Statement::Commit => self.transaction.has_begun = false,
             Statement::Savepoint => self.transaction.has_savepoint = true,
@@ -343,7 +435,7 @@ impl Interpreter {
                 })?;
             }
             Statement::XaRollback(id) => drop(self.position.prepared.remove(&id)),
-            Statement::Write => self.refuse(WRITTEN_BY_STATEMENT, |_| true)?,
+            Statement::Write(targets) => self.write(targets, variables)?,
             Statement::DropDatabase(database) => {
                 self.end_earlier()?;
                 let database = self.settings.folded(&database);
@@ -369,6 +461,12 @@ impl Interpreter {
                 let reason = "a statement that is not in UTF-8 may have altered it";
                 self.refuse(reason, |name| !name.to_string().is_ascii())?;
             }
+            let children: Vec<_> = self
+                .parents_named(name)
+                .into_iter()
+                .map(|index| self.parents[index].child)
+                .collect();
+            self.altered.extend(children);
             for index in self.named(name) {
                 if *effect == Effect::Truncate {
                     self.transaction.changed.insert(index);

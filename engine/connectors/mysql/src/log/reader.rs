@@ -15,8 +15,9 @@ use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::interpreter::{Event, Interpreter, Stop};
+use super::interpreter::{Event, Interpreter, Stop, WRITTEN_BY_STATEMENT, incompatible};
 use super::position::LogPosition;
+use super::writes;
 use crate::catalog;
 use crate::connection::{Connection, Server, within};
 use crate::error::{of_client, transient};
@@ -128,6 +129,14 @@ impl Reader {
     }
 
     async fn end(&mut self) -> Result<(), Stop> {
+        for (target, other) in std::mem::take(&mut self.interpreter.written) {
+            if !writes::is_isolated(&mut self.server.connect().await?, &target).await? {
+                return Err(incompatible(other)(format!(
+                    "{WRITTEN_BY_STATEMENT} through {target}, which may have triggers; the TRIGGER privilege \
+                     on its database lets the user see that"
+                )));
+            }
+        }
         if !self.interpreter.altered.is_empty() {
             self.send().await?;
             let mut connection = self.server.connect().await?;

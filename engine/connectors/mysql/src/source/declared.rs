@@ -63,7 +63,7 @@ impl DeclaredTable {
     fn resolve(&self, remote: &RemoteTable, earlier: Option<&Definition>) -> Result<Table> {
         let name = &remote.name;
         let refused = |reason| permanent(format!("{name} cannot be read: {reason}"));
-        remote.refusal.clone().map_or(Ok(()), |reason| Err(refused(reason)))?;
+        remote.refusal_of_job().map_or(Ok(()), |reason| Err(refused(reason)))?;
         let column = |field: &FieldRef| -> Result<Column, String> {
             let (name, declared) = (field.name(), field.data_type());
             let mut known = earlier.iter().flat_map(|definition| &definition.columns);
@@ -93,7 +93,7 @@ impl DeclaredTable {
         let primary_key = earlier.map_or(&remote.primary_key, |it| &it.primary_key).clone();
         Ok(Table {
             name: name.clone(),
-            definition: Definition { columns, primary_key },
+            definition: Definition { columns, primary_key, references: Vec::new() },
             schema,
             since: GtidSet::default(),
             usage: Usage::Declared(self.policy.clone()),

@@ -141,6 +141,7 @@ impl Session {
             let mut scan = snapshot.scan(index, &tables[index], &KeyRange::All).await?;
             while let Some(batch) = scan.next().await? {
                 let rows = ChangedRows {
+                    misfits: Vec::new(),
                     columns: batch.columns,
                     is_deletion: vec![false; batch.count],
                     transactions: Vec::new(),
@@ -170,6 +171,9 @@ impl Session {
                 Event::Rows(index, rows) => {
                     self.send_rows(index, rows).await?;
                     continue;
+                }
+                Event::Cascade(index, _) => {
+                    return Err(stopped(name(index), "a foreign key has changed it"));
                 }
                 Event::Truncation(index, _) => return Err(stopped(name(index), TRUNCATED)),
                 Event::Revised(index, Revision::Incompatible(reason)) => {

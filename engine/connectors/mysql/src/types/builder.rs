@@ -9,6 +9,7 @@ use arrow::array::{
 use arrow::buffer::MutableBuffer;
 use arrow::datatypes::{DataType, SchemaRef};
 use rainstorm_core::Result;
+use rainstorm_core::connector::upstream::Misfit;
 use rainstorm_core::connector::{ErrorPolicy, Origin, RejectedRow};
 use rainstorm_core::wording::type_sql;
 
@@ -16,7 +17,6 @@ use super::cell::Cell;
 use super::column::Kind;
 use super::mapping::{Converted, convert};
 use crate::error::permanent;
-use crate::options::TINYINT_IS_BOOLEAN;
 
 pub(crate) const BATCH_ROWS: usize = 8192;
 const BATCH_BYTES: usize = 4 << 20;
@@ -88,6 +88,16 @@ impl ColumnBuilder {
     }
 }
 
+/// The rows that a builder has collected.
+#[derive(Default)]
+pub(crate) struct BuiltRows {
+    pub(crate) columns: Vec<ArrayRef>,
+    /// The rows that the policy of a declared table has rejected.
+    pub(crate) rejected: Vec<RejectedRow>,
+    /// The values of a mirrored table that are NULL because they do not fit.
+    pub(crate) misfits: Vec<Misfit>,
+}
+
 /// Collects the rows of one table. It is not used after an error.
 pub(crate) struct RowBuilder {
     /// The table's name on the server.
@@ -100,6 +110,7 @@ pub(crate) struct RowBuilder {
     rows: usize,
     bytes: usize,
     rejected: Vec<RejectedRow>,
+    misfits: Vec<Misfit>,
 }
 
 impl RowBuilder {
@@ -110,7 +121,17 @@ impl RowBuilder {
         policy: Option<ErrorPolicy>,
     ) -> Self {
         let columns = schema.fields().iter().map(|it| ColumnBuilder::new(it.data_type())).collect();
-        Self { table, schema, kinds, policy, columns, rows: 0, bytes: 0, rejected: Vec::new() }
+        Self {
+            table,
+            schema,
+            kinds,
+            policy,
+            columns,
+            rows: 0,
+            bytes: 0,
+            rejected: Vec::new(),
+            misfits: Vec::new(),
+        }
     }
 
     fn converted<'a>(&self, index: usize, cell: &'a Cell<'_>) -> Option<Converted<'a>> {
@@ -122,7 +143,8 @@ impl RowBuilder {
     }
 
     /// Appends a row, and returns `false` if the policy rejects it instead. The deletion of such a row
-    /// is not reported again. Without a policy that covers it, a value that does not fit is an error.
+    /// is not reported again. Any other value that does not fit is an error, unless it is in a
+    /// nullable column of a mirrored table.
     pub(crate) fn push(&mut self, cells: &[Cell<'_>], is_deletion: bool) -> Result<bool, String> {
         if self.policy.as_ref().is_some_and(|policy| !policy.fails())
             && let Some(index) = (0..cells.len()).find(|i| self.converted(*i, &cells[*i]).is_none())
@@ -133,9 +155,17 @@ impl RowBuilder {
             return Ok(false);
         }
         for (index, cell) in cells.iter().enumerate() {
-            let Some(value) = self.converted(index, cell) else {
-                let (misfit, remedy) = (self.misfit(index, cell), self.remedy(index));
-                return Err(format!("{misfit}; {remedy}"));
+            let value = match self.converted(index, cell) {
+                Some(value) => value,
+                None if self.policy.is_none() && self.schema.field(index).is_nullable() => {
+                    self.misfits.push(Misfit {
+                        row: self.rows,
+                        column: index,
+                        value: self.shown(index, cell),
+                    });
+                    Converted::Null
+                }
+                None => return Err(format!("{}; {}", self.misfit(index, cell), self.remedy())),
             };
             self.bytes += self.columns[index].push(&value);
         }
@@ -157,10 +187,14 @@ impl RowBuilder {
         self.rejected.push(RejectedRow { origin, reason: self.misfit(column, &cells[column]) });
     }
 
+    fn shown(&self, column: usize, cell: &Cell<'_>) -> String {
+        cell.text(self.kinds[column]).chars().take(SHOWN_CHARACTERS).collect()
+    }
+
     #[cold]
     fn misfit(&self, column: usize, cell: &Cell<'_>) -> String {
         let field = self.schema.field(column);
-        let text: String = cell.text(self.kinds[column]).chars().take(SHOWN_CHARACTERS).collect();
+        let text = self.shown(column, cell);
         let value = if *cell == Cell::Null { text } else { format!("'{text}'") };
         format!(
             "column '{}' of {} has the value {value}, which does not fit {}{}",
@@ -171,13 +205,11 @@ impl RowBuilder {
         )
     }
 
-    fn remedy(&self, column: usize) -> String {
+    fn remedy(&self) -> &'static str {
         if self.policy.is_some() {
-            "declare a wider type or STRING, or set 'on-error' or 'dead-letter.table'".to_owned()
-        } else if *self.schema.field(column).data_type() == DataType::Boolean {
-            format!("create the source with '{}' = 'false'", TINYINT_IS_BOOLEAN.key)
+            "declare a wider type or STRING, or set 'on-error' or 'dead-letter.table'"
         } else {
-            "correct the value, or read the table with CREATE TABLE and declare a STRING".to_owned()
+            "correct the value, or give the column another type with 'column-types'"
         }
     }
 
@@ -193,11 +225,14 @@ impl RowBuilder {
         self.rows + self.rejected.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES
     }
 
-    /// Takes the columns, and the rows that were rejected.
-    pub(crate) fn finish(&mut self) -> Result<(Vec<ArrayRef>, Vec<RejectedRow>)> {
+    pub(crate) fn finish(&mut self) -> Result<BuiltRows> {
         (self.rows, self.bytes) = (0, 0);
         let columns = self.columns.iter_mut().zip(self.schema.fields());
         let columns = columns.map(|(column, field)| column.finish(field.data_type()));
-        Ok((columns.collect::<Result<_>>()?, std::mem::take(&mut self.rejected)))
+        Ok(BuiltRows {
+            columns: columns.collect::<Result<_>>()?,
+            rejected: std::mem::take(&mut self.rejected),
+            misfits: std::mem::take(&mut self.misfits),
+        })
     }
 }

@@ -6,7 +6,8 @@ use arrow::datatypes::i256;
 use mysql_async::Value;
 use rainstorm_core::time::calendar::{civil_from_days, days_from_civil, days_of_month};
 
-use super::column::{Charset, Column, Kind};
+use super::charset::Charset;
+use super::column::{Column, Kind};
 
 pub(super) const DAY_MICROS: i64 = 86_400_000_000;
 
@@ -58,13 +59,7 @@ pub(crate) enum Cell<'a> {
 impl<'a> Cell<'a> {
     /// Decodes a string. Invalid text stays bytes, which fit no STRING column.
     pub(crate) fn of_string(bytes: &'a [u8], charset: Charset) -> Self {
-        let text = match charset {
-            Charset::Utf8 => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
-            // MySQL's latin1 is Windows-1252, with the undefined bytes as control characters.
-            Charset::Latin1 => Some(encoding_rs::WINDOWS_1252.decode_without_bom_handling(bytes).0),
-            Charset::Binary => None,
-        };
-        text.map_or(Self::Bytes(bytes.into()), Self::Text)
+        charset.decode(bytes).map_or(Self::Bytes(bytes.into()), Self::Text)
     }
 
     /// Decodes a value in the result of a prepared statement.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::charset::Charset;
 use crate::sql::Tokens;
 
 /// The part of a type that decides how its values are decoded. Times have their fractional digits.
@@ -31,38 +32,6 @@ pub(crate) enum Kind {
     Json,
     /// A geometry or a vector, which is read as the bytes that the server stores.
     Opaque,
-}
-
-/// The encoding of a column's values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Charset {
-    /// UTF-8, or a subset of it.
-    Utf8,
-    Latin1,
-    /// The values are not text.
-    Binary,
-}
-
-impl Charset {
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        match name {
-            "utf8mb4" | "utf8mb3" | "utf8" | "ascii" => Some(Self::Utf8),
-            "latin1" => Some(Self::Latin1),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn of_collation(id: u16) -> Option<Self> {
-        match id {
-            11 | 33 | 45 | 46 | 65 | 76 | 83 | 192..=215 | 223..=247 | 255..=323 => {
-                Some(Self::Utf8)
-            }
-            5 | 8 | 15 | 31 | 47..=49 | 94 => Some(Self::Latin1),
-            63 => Some(Self::Binary),
-            _ => None,
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

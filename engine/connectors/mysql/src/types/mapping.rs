@@ -88,6 +88,9 @@ pub(super) fn convert<'a>(cell: &'a Cell<'_>, kind: Kind, to: &DataType) -> Opti
     Some(match (cell, to) {
         (Cell::Null, _) => Converted::Null,
         (Cell::Bytes(bytes), DataType::Binary) => Converted::Bytes(Cow::Borrowed(bytes)),
+        (Cell::Bytes(_), _) if matches!(kind, Kind::Char | Kind::Varchar | Kind::Text) => {
+            return None;
+        }
         (Cell::Bytes(bytes), _) => Converted::Text(std::str::from_utf8(bytes).ok()?.into()),
         (_, DataType::Utf8View) => Converted::Text(cell.text(kind)),
         (Cell::Integer(bits), DataType::Binary) => {

@@ -5,10 +5,14 @@
 
 mod builder;
 mod cell;
+mod charset;
 mod column;
+mod details;
 mod mapping;
 
-pub(crate) use self::builder::{BATCH_ROWS, RowBuilder};
+pub(crate) use self::builder::{BATCH_ROWS, BuiltRows, RowBuilder};
 pub(crate) use self::cell::{Cell, Civil};
-pub(crate) use self::column::{Charset, Column, ColumnType, Kind};
+pub(crate) use self::charset::Charset;
+pub(crate) use self::column::{Column, ColumnType, Kind};
+pub(crate) use self::details::{compares_bytes, details};
 pub(crate) use self::mapping::is_supported;

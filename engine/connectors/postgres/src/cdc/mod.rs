@@ -34,7 +34,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use futures::future::BoxFuture;
 use rainstorm_core::Result;
 use rainstorm_core::connector::capability::{Extensions, Mirroring};
-use rainstorm_core::connector::upstream::Upstream;
+use rainstorm_core::connector::upstream::{TYPES, Upstream};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SourceMode, SourceRef, TableOptions, enumerated,
 };
@@ -78,6 +78,9 @@ impl Connector for PostgresCdc {
         let options = Options::new(&table.options);
         options::ALL.iter().try_for_each(|option| options.check(option))?;
         options::server(&table.options, &ConnectorContext::for_planning())?;
+        if options.is_set(&TYPES) {
+            return Err(options.error(&TYPES, "is only for a source; a table declares its types"));
+        }
         DeclaredTable::parse(&table.options, &table.table_schema, false)?;
         check_columns(&table.table_schema)?;
         Ok(Capabilities { source: Some(SourceMode::Changelog), sink: None, bounded: false })

@@ -10,6 +10,7 @@ use rainstorm_core::option::{OptionResult, OptionSpec, Options};
 
 use crate::Values;
 use crate::connection::{PASSWORD, SSL_MODE, SSL_ROOT_CERTIFICATE, Server, Tls, USERNAME};
+use rainstorm_core::connector::upstream::TYPES;
 
 const OWNER: &str = "connector 'postgres-cdc'";
 
@@ -70,6 +71,7 @@ pub(super) const ALL: &[OptionSpec] = &[
     SLOT,
     STARTUP,
     PUBLICATION,
+    TYPES,
     PLUGIN,
     SSL_MODE,
     SSL_ROOT_CERTIFICATE,

@@ -27,7 +27,7 @@ pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL 
 /// The comment on a publication. The slots that `slot.name` has named follow it.
 const COMMENT: &str = "Rainstorm drops this publication after its last slot. Named slots:";
 /// The first version that can publish generated columns, and that requires it.
-const GENERATED_COLUMNS_VERSION: i32 = 18;
+pub(super) const GENERATED_COLUMNS_VERSION: i32 = 18;
 
 /// Whether a publication has all changes of a table. Older servers have no `rowfilter`.
 const IS_COMPLETE: &str = "SELECT p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate \

@@ -14,14 +14,14 @@ use rainstorm_core::connector::{ErrorPolicy, Origin, RejectedRow};
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::wording::type_sql;
 
-use super::parse;
+use super::{Form, parse};
 use crate::copy::{BATCH_BYTES, BATCH_ROWS};
 use crate::error::permanent;
 
 /// How much of a value an error shows.
-const SHOWN_BYTES: usize = 80;
+pub(super) const SHOWN_BYTES: usize = 80;
 
-enum Column {
+pub(super) enum Column {
     Fixed { data_type: DataType, width: usize, values: MutableBuffer, nulls: NullBufferBuilder },
     Boolean(BooleanBuilder),
     Text(StringViewBuilder),
@@ -30,7 +30,7 @@ enum Column {
 }
 
 impl Column {
-    fn new(data_type: &DataType) -> Self {
+    pub(super) fn new(data_type: &DataType) -> Self {
         let nulls = NullBufferBuilder::new(0);
         match data_type {
             DataType::Boolean => Self::Boolean(BooleanBuilder::with_capacity(0)),
@@ -53,7 +53,7 @@ impl Column {
     }
 
     /// Returns whether [`push`](Self::push) takes a value.
-    fn fits(&self, text: &[u8]) -> bool {
+    pub(super) fn fits(&self, text: &[u8]) -> bool {
         match self {
             Self::Fixed { data_type, .. } => parse::fixed(text, data_type).is_some(),
             Self::Boolean(_) | Self::Bytes(_) => true,
@@ -66,10 +66,14 @@ impl Column {
     }
 
     /// Appends a value, unless it does not fit.
-    fn push(&mut self, text: Option<&[u8]>) -> Option<()> {
+    pub(super) fn push(&mut self, text: Option<&[u8]>, form: Option<Form>) -> Option<()> {
         match self {
             Self::Fixed { data_type, width, values, nulls } => {
-                let bits = text.map_or(Some(0), |text| parse::fixed(text, data_type))?;
+                let bits = match (text, form) {
+                    (None, _) => 0,
+                    (Some(text), Some(Form::Money)) => parse::money(text)?,
+                    (Some(text), _) => parse::fixed(text, data_type)?,
+                };
                 match *width {
                     1 => values.push(bits as i8),
                     2 => values.push(bits as i16),
@@ -81,7 +85,11 @@ impl Column {
             }
             Self::Boolean(values) => values.append_option(text.map(|text| text == b"t")),
             Self::Text(values) => {
-                values.append_option(text.map(std::str::from_utf8).transpose().ok()?);
+                let text = text.map(std::str::from_utf8).transpose().ok()?;
+                let is_padded = form == Some(Form::Trimmed);
+                values.append_option(
+                    text.map(|text| if is_padded { text.trim_end_matches(' ') } else { text }),
+                );
             }
             Self::Bytes(values) => match text {
                 Some(text) => values.append_value(hex::decode(text.strip_prefix(b"\\x")?).ok()?),
@@ -91,7 +99,7 @@ impl Column {
                 let mut length = 0;
                 parse::elements(text.unwrap_or(b"{}"), |element| {
                     length += 1;
-                    items.push(element)
+                    items.push(element, form)
                 })?;
                 lengths.push(length);
                 nulls.append(text.is_some());
@@ -100,7 +108,7 @@ impl Column {
         Some(())
     }
 
-    fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
+    pub(super) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
         Ok(match self {
             Self::Fixed { data_type, values, nulls, .. } => {
                 let values = std::mem::replace(values, MutableBuffer::new(values.len()));
@@ -136,8 +144,6 @@ pub(crate) struct RowDecoder {
     bytes: usize,
     bytes_max: usize,
     policy: ErrorPolicy,
-    /// Whether the types are inferred. Nobody has then asked for rounding, or can declare another type.
-    is_inferred: bool,
     rejected: Vec<RejectedRow>,
 }
 
@@ -152,14 +158,8 @@ impl RowDecoder {
             bytes: 0,
             bytes_max: buffer_bytes(BATCH_BYTES),
             policy: ErrorPolicy::default(),
-            is_inferred: false,
             rejected: Vec::new(),
         }
-    }
-
-    /// Creates a decoder for inferred types, which fails instead of rounding a `numeric`.
-    pub(crate) fn inferred(schema: &SchemaRef, table: &str) -> Self {
-        Self { is_inferred: true, ..Self::new(schema, table) }
     }
 
     /// Makes values that do not fit NULL, or rejects their rows, if the policy says so.
@@ -182,18 +182,11 @@ impl RowDecoder {
         for index in 0..self.columns.len() {
             let text = value(index).filter(|it| !nulls_misfits || self.columns[index].fits(it));
             self.bytes += text.map_or(0, <[u8]>::len);
-            let field = self.schema.field(index);
-            let is_allowed = match text {
-                Some(text) => !(self.is_inferred && parse::is_rounded(text, field.data_type())),
-                None => !is_whole || field.is_nullable(),
-            };
-            if !is_allowed || self.columns[index].push(text).is_none() {
-                let options = if self.is_inferred {
-                    ""
-                } else {
-                    ", or set 'on-error' or 'dead-letter.table'"
-                };
-                return Err(permanent(self.misfit(index, text) + options));
+            let is_allowed = text.is_some() || !is_whole || self.schema.field(index).is_nullable();
+            if !is_allowed || self.columns[index].push(text, None).is_none() {
+                return Err(permanent(
+                    self.misfit(index, text) + ", or set 'on-error' or 'dead-letter.table'",
+                ));
             }
         }
         self.rows += 1;
@@ -240,16 +233,10 @@ impl RowDecoder {
     #[cold]
     fn misfit(&self, column: usize, text: Option<&[u8]>) -> String {
         let field = self.schema.field(column);
-        let remedy = if self.is_inferred {
-            "correct the value; or change the column in PostgreSQL to a type that holds it, such as \
-             text or a numeric with more digits, then remove the table from the source and add it again"
-        } else {
-            "declare a wider type, or STRING"
-        };
         let problem = match text {
             None => "is NULL, but is declared NOT NULL or as a part of the PRIMARY KEY; correct the declaration".to_owned(),
             Some(text) => format!(
-                "has the value '{}', which does not fit {}; {remedy}",
+                "has the value '{}', which does not fit {}; declare a wider type, or STRING",
                 String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES)]),
                 type_sql(field.data_type())
             ),

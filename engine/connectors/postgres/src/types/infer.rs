@@ -59,14 +59,24 @@ fn of_scalar((oid, modifier): (u32, i32)) -> DataType {
     }
 }
 
-/// From version 15 on, the scale has 11 bits with a sign, and may exceed the precision.
-fn of_numeric(modifier: i32) -> DataType {
+/// Returns the digits and the places of a `numeric`. From version 15 on, the scale has 11 bits with a
+/// sign, and may exceed the precision.
+fn digits_of(modifier: i32) -> (i32, i32) {
     let (precision, scale) = ((modifier - 4) >> 16, (((modifier - 4) & 0x7ff) ^ 0x400) - 0x400);
-    let digits = (precision - scale).max(0) + scale.max(0);
+    ((precision - scale).max(0) + scale.max(0), scale.max(0))
+}
+
+/// Returns the native type of a `numeric` that has more digits than a DECIMAL.
+pub(crate) fn wide_numeric(modifier: i32) -> DataType {
+    DataType::Decimal128(DECIMAL128_MAX_PRECISION, digits_of(modifier).1.min(18) as i8)
+}
+
+fn of_numeric(modifier: i32) -> DataType {
+    let (digits, scale) = digits_of(modifier);
     if digits > DECIMAL128_MAX_PRECISION.into() {
         return DataType::Utf8View;
     }
-    DataType::Decimal128(digits as u8, scale.max(0) as i8)
+    DataType::Decimal128(digits as u8, scale as i8)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod decode;
 mod encode;
 mod infer;
+mod mirrored;
 mod parse;
 
 use arrow::datatypes::{DataType, Schema};
@@ -13,7 +14,8 @@ use tokio_postgres::types::Type;
 
 pub(crate) use self::decode::RowDecoder;
 pub(crate) use self::encode::{TextEncoder, write_element};
-pub(crate) use self::infer::infer;
+pub(crate) use self::infer::{infer, wide_numeric};
+pub(crate) use self::mirrored::{Form, MirrorDecoder};
 
 /// A family of PostgreSQL's types with one text format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Parses PostgreSQL's text of numbers, times and arrays. `None` means that a value does not fit.
 
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 use chrono::NaiveDate;
 
 const MICROS_PER_DAY: i64 = 86_400_000_000;
@@ -20,8 +20,45 @@ pub(super) fn fixed(text: &[u8], data_type: &DataType) -> Option<i128> {
         DataType::Date32 => date(text)?.into(),
         DataType::Time32(unit) | DataType::Time64(unit) => in_unit(time(text)?, *unit)?.into(),
         DataType::Timestamp(unit, _) => in_unit(timestamp(text)?, *unit)?.into(),
+        DataType::Interval(IntervalUnit::MonthDayNano) => interval(text)?,
         _ => return None,
     })
+}
+
+/// Parses an interval in the style `postgres`, as in `1 year -2 mons +3 days -04:05:06.5`. Its months,
+/// days and nanoseconds are in the order of Arrow's memory.
+fn interval(text: &[u8]) -> Option<i128> {
+    let (mut months, mut days, mut nanos) = (0_i32, 0_i32, 0_i64);
+    let mut words = text.split(|byte| *byte == b' ');
+    while let Some(word) = words.next() {
+        let word = word.strip_prefix(b"+").unwrap_or(word);
+        if let Some((hours, rest)) = split(word.strip_prefix(b"-").unwrap_or(word), b':') {
+            let within_hour = time(&[b"00:", rest].concat())? * 1000;
+            let length =
+                integer(hours)?.checked_mul(3_600_000_000_000)?.checked_add(within_hour)?;
+            nanos = if word.starts_with(b"-") { -length } else { length };
+            continue;
+        }
+        let count = i32::try_from(integer(word)?).ok()?;
+        match words.next()? {
+            b"year" | b"years" => months = count.checked_mul(12)?,
+            b"mon" | b"mons" => months = months.checked_add(count)?,
+            b"day" | b"days" => days = count,
+            _ => return None,
+        }
+    }
+    Some(
+        i128::from(nanos) << 64
+            | i128::from(days.cast_unsigned()) << 32
+            | i128::from(months.cast_unsigned()),
+    )
+}
+
+/// Parses `money` in any locale, as a number of its smallest units.
+pub(super) fn money(text: &[u8]) -> Option<i128> {
+    let units =
+        i128::from(digits(&text.iter().copied().filter(u8::is_ascii_digit).collect::<Vec<_>>())?);
+    Some(if text.iter().any(|byte| matches!(byte, b'-' | b'(')) { -units } else { units })
 }
 
 fn digits(text: &[u8]) -> Option<u64> {
@@ -179,6 +216,34 @@ mod tests {
         for (text, data_type, expected) in cases {
             assert_eq!(fixed(text.as_bytes(), &data_type), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn an_interval_keeps_its_months_days_and_time() {
+        let bits = |months: i32, days: i32, millis: i64| {
+            let bytes = [
+                &months.to_le_bytes()[..],
+                &days.to_le_bytes(),
+                &(millis * 1_000_000).to_le_bytes(),
+            ];
+            Some(i128::from_le_bytes(bytes.concat().try_into().unwrap()))
+        };
+        for (text, expected) in [
+            ("00:00:00", bits(0, 0, 0)),
+            ("1 year 2 mons 1 day", bits(14, 1, 0)),
+            ("-1 years -1 mons +3 days -00:00:01.5", bits(-13, 3, -1500)),
+            ("-2 days +100:00:00", bits(0, -2, 360_000_000)),
+            ("2562048:00:00", None),
+            ("infinity", None),
+        ] {
+            assert_eq!(interval(text.as_bytes()), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn money_is_read_in_any_locale() {
+        let read = ["$1,234.56", "-1.234,56 €", "($0.07)"].map(|text| money(text.as_bytes()));
+        assert_eq!(read, [Some(123_456), Some(-123_456), Some(-7)]);
     }
 
     #[test]

@@ -7,6 +7,8 @@
 //! A transient error is repeated without limit. Any other error of a call about one table stops that
 //! table, and any other error of the log stops all. Every call may be cancelled and repeated.
 
+mod shape;
+
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
@@ -16,36 +18,13 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 
+pub use self::shape::{
+    Action, ColumnDetails, ColumnTypes, Comparison, ForeignKey, Mismatch, RemoteName, Selection,
+    Shape, TYPES,
+};
 use super::Lease;
-use super::timeline::schema_text;
 use crate::Result;
 use crate::time::TimestampMs;
-
-/// The name of a table in the database.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct RemoteName {
-    /// Its schema, which MySQL calls a database.
-    pub schema: String,
-    /// Its name within that schema.
-    pub table: String,
-}
-
-impl fmt::Display for RemoteName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.schema, self.table)
-    }
-}
-
-/// The columns and the key of a table.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shape {
-    /// Its columns, in the types that CREATE TABLE declares. All but those of the key are nullable.
-    #[serde(with = "schema_text")]
-    pub columns: SchemaRef,
-    /// The columns that identify a row after every single change, as indices. Floats, arrays and
-    /// intervals are not among them. If there are none, the log has the whole old row of each change.
-    pub key: Vec<usize>,
-}
 
 /// A table that the database has.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +33,8 @@ pub struct Listed {
     pub name: RemoteName,
     /// Its shape, or else why it cannot be mirrored, with the remedy.
     pub shape: Result<Shape, String>,
+    /// The names of all its columns.
+    pub columns: Vec<String>,
 }
 
 /// A table whose changes are read from the log. The leader stores it.
@@ -63,6 +44,9 @@ pub struct Subscription {
     pub name: RemoteName,
     /// The shape of its rows in copies and in the log.
     pub shape: Shape,
+    /// The selection from which the shape was made. It also applies to later columns.
+    #[serde(default)]
+    pub selection: Selection,
     /// The database's estimate of its rows.
     pub estimated_rows: Option<u64>,
     /// Whether columns that the shape lacks are ignored, because another subscription to the table
@@ -112,6 +96,19 @@ pub struct CopiedRows {
     pub rows: RecordBatch,
     /// The key of the last of them, in an encoding of the connector. Only [`KeyRange::After`] needs it.
     pub last_key: Option<String>,
+    /// The values that do not fit.
+    pub misfits: Vec<Misfit>,
+}
+
+/// A value outside the key that does not fit the type of its column. It is NULL in its batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Misfit {
+    /// The index of the row.
+    pub row: usize,
+    /// The index of the column.
+    pub column: usize,
+    /// The beginning of the database's text of the value.
+    pub value: String,
 }
 
 /// Changes of one table, in the order of the log.
@@ -126,6 +123,23 @@ pub struct RowChanges {
     pub transactions: Vec<TransactionId>,
     /// The rows that lack values, in their order. Only a table with a key has any.
     pub incomplete: Vec<Incomplete>,
+    /// The values that do not fit, in the order of their rows.
+    pub misfits: Vec<Misfit>,
+}
+
+/// Changes of the referenced rows of a [`ForeignKey`], whose actions the log omits.
+#[derive(Debug, Clone)]
+pub struct ParentChanges {
+    /// The index of the foreign key in the shape of the referencing table.
+    pub foreign_key: usize,
+    /// The referenced values before each change, in the types of the referencing columns.
+    pub old: RecordBatch,
+    /// The values after each change. They mean nothing for a deletion.
+    pub new: RecordBatch,
+    /// Whether each change deletes its row.
+    pub is_deletion: Vec<bool>,
+    /// The transaction of each change.
+    pub transactions: Vec<TransactionId>,
 }
 
 /// An updated row of which the log omits values that have not changed. They are NULL in its batch.
@@ -147,7 +161,7 @@ pub enum Revision {
     Extended {
         /// The subscription with these columns at the end. From the log it also gives these values to
         /// the rows from before the change.
-        subscription: Subscription,
+        subscription: Box<Subscription>,
         /// One row, with a value for each new column.
         values: RecordBatch,
     },
@@ -164,6 +178,9 @@ pub enum LogEvent {
     Changes(usize, RowChanges),
     /// All rows of a table are deleted.
     Truncation(usize, TransactionId),
+    /// A foreign key of this table acts. It follows the earlier changes of all tables with foreign
+    /// keys, and precedes their later ones.
+    Cascade(usize, ParentChanges),
     /// The events so far are whole transactions. It follows them at once, and also comes at least once
     /// a second while the database answers.
     End {
@@ -203,6 +220,15 @@ pub trait Log: Send {
     }
 }
 
+/// The log that a database keeps for a source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Retention {
+    /// Its size, unless the database no longer keeps it.
+    pub bytes: Option<u64>,
+    /// The setting that bounds it, with its value.
+    pub limit: String,
+}
+
 /// A database whose tables can be mirrored. [`Mirroring`](super::capability::Mirroring)
 /// creates it.
 #[async_trait]
@@ -212,7 +238,7 @@ pub trait Upstream: Debug + Send + Sync {
 
     /// Checks the server's settings and the user's rights, and describes these tables, or else all
     /// tables of the default schema. It changes nothing. A table that does not exist is an error.
-    async fn list(&self, names: Option<&[RemoteName]>) -> Result<Vec<Listed>>;
+    async fn list(&self, names: Option<&[(RemoteName, Selection)]>) -> Result<Vec<Listed>>;
 
     /// Returns what [`begin`](Self::begin) creates in the database, so that it is released in the end.
     async fn lease(&self) -> Result<Option<Lease>>;
@@ -224,9 +250,14 @@ pub trait Upstream: Debug + Send + Sync {
     /// either in every later copy, or passed on by the log for this subscription, from whichever earlier
     /// position that is read.
     ///
-    /// A column that `kept` has too gets the type that it has there, if no value is thereby changed
-    /// without an error.
-    async fn subscribe(&self, name: &RemoteName, kept: &SchemaRef) -> Result<Subscription>;
+    /// A column that `kept` has too gets the type that it has there, unless the selection has another,
+    /// or a value could be changed without becoming a [`Misfit`].
+    async fn subscribe(
+        &self,
+        name: &RemoteName,
+        selection: &Selection,
+        kept: &SchemaRef,
+    ) -> Result<Subscription>;
 
     /// Undoes [`subscribe`](Self::subscribe), once a table has no subscription left.
     async fn unsubscribe(&self, name: &RemoteName) -> Result<()>;
@@ -237,6 +268,20 @@ pub trait Upstream: Debug + Send + Sync {
 
     /// Reads rows of a table. It takes no lock that makes writers wait for long.
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy>;
+
+    /// Returns a mark that the log [passes](Self::has_passed) once it has every commit so far.
+    async fn end_of_log(&self) -> Result<String>;
+
+    /// Returns whether the log has checked these subscriptions against the present definitions of their
+    /// tables. A database whose log has all changes of definitions needs no such check.
+    async fn are_checked(&self, _subscriptions: &[Subscription]) -> Result<bool> {
+        Ok(true)
+    }
+
+    /// Describes the log that the database keeps for the source, if it keeps any for a reader.
+    async fn retention(&self) -> Result<Option<Retention>> {
+        Ok(None)
+    }
 
     /// Returns whether a position lies at or after the [end](Copy::end) of a copy.
     fn has_passed(&self, position: &str, end: &str) -> bool;

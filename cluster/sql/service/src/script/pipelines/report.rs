@@ -1,9 +1,9 @@
 //! The rows of `rainstorm.pipelines`.
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_catalog::{Namespace, TableDefinition};
+use rainstorm_catalog::{Namespace, TableDefinition, TableKind};
 use rainstorm_core::Result;
-use rainstorm_pipelines::status::Warning;
+use rainstorm_pipelines::status::{Verification, Warning};
 
 use super::Pipelines;
 
@@ -23,9 +23,31 @@ pub struct PipelineReport {
     pub last_error: Option<(TimestampMs, String)>,
     /// The times and the texts of its recent warnings, oldest first.
     pub warnings: Vec<(TimestampMs, String)>,
+    /// The result of its last VERIFY.
+    pub verification: Option<Verification>,
 }
 
 impl Pipelines {
+    /// Returns the last VERIFY of each pipeline that has had one, with its name and its kind.
+    pub(crate) async fn verifications(&self) -> Result<Vec<(String, &'static str, Verification)>> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let pipelines = catalog.tables().filter(|table| {
+            table.is_materialized_view() || matches!(table.kind, TableKind::Source(_))
+        });
+        let mut verifications = Vec::new();
+        for table in pipelines.collect::<Vec<_>>() {
+            let Some(object) = catalog.id(Namespace::Relation, &table.name) else { continue };
+            let Some(last) = self.statuses.get(object).await.verification() else { continue };
+            let (name, kind) = if table.is_materialized_view() {
+                (&*table.name, table.kind_of_view())
+            } else {
+                (catalog.name_of_source(table), "source")
+            };
+            verifications.push((name.to_owned(), kind, last));
+        }
+        Ok(verifications)
+    }
+
     /// Describes all pipelines, sorted by name.
     pub(crate) async fn reports(&self) -> Result<Vec<PipelineReport>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
@@ -38,6 +60,7 @@ impl Pipelines {
                 error: Some(view.reason.clone()),
                 last_error: None,
                 warnings: Vec::new(),
+                verification: None,
             })
             .collect();
         let tables: Vec<&TableDefinition> = catalog.tables().map(AsRef::as_ref).collect();
@@ -54,7 +77,15 @@ impl Pipelines {
             let status = self.statuses.get(object).await;
             let last_error = status.last_error().map(|last| (last.at_ms, last.message.clone()));
             let warnings = status.warnings().iter().map(described).collect();
-            reports.push(PipelineReport { name, kind, state, error, last_error, warnings });
+            reports.push(PipelineReport {
+                name,
+                kind,
+                state,
+                error,
+                last_error,
+                warnings,
+                verification: status.verification(),
+            });
         }
         reports.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(reports)

@@ -1,19 +1,19 @@
 //! Turns what the log says about one table into changes of whole rows.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use arrow::array::{Array, Int8Array, RecordBatch};
-use arrow::compute::{concat_batches, interleave};
+use arrow::array::{Array, BooleanArray, Int8Array, RecordBatch};
+use arrow::compute::{concat_batches, filter_record_batch, interleave, interleave_record_batch};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
 use futures::TryStreamExt as _;
 use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::upstream::{RowChanges, TransactionId};
+use rainstorm_core::connector::upstream::{Misfit, RowChanges, TransactionId};
 use rainstorm_core::{Error, Result};
-use rainstorm_relation::{Part, PartWriter, Snapshot, conform};
+use rainstorm_relation::{Part, PartWriter, RowEncoder, Snapshot, conform};
 use rainstorm_timeline::{Definition, Timeline};
 
 /// What the log says about a table.
@@ -24,12 +24,6 @@ pub(super) enum TableEvent {
 }
 
 impl TableEvent {
-    /// Returns copied rows as if the log had inserted them.
-    pub(super) fn of_copied(rows: RecordBatch) -> Self {
-        let (is_deletion, transactions) = (vec![false; rows.num_rows()], Vec::new());
-        Self::Changes(RowChanges { rows, is_deletion, transactions, incomplete: Vec::new() })
-    }
-
     pub(super) fn memory_bytes(&self) -> usize {
         let Self::Changes(changes) = self else { return 0 };
         changes.rows.get_array_memory_size() + size_of_val(changes.transactions.as_slice())
@@ -49,6 +43,32 @@ impl TableEvent {
     }
 }
 
+/// Returns copied rows as if the log had inserted them, but without transactions.
+pub(super) fn insertions(rows: RecordBatch, misfits: Vec<Misfit>) -> RowChanges {
+    let is_deletion = vec![false; rows.num_rows()];
+    RowChanges { rows, is_deletion, transactions: Vec::new(), incomplete: Vec::new(), misfits }
+}
+
+/// Returns some of the changes, which must be complete rows. They lose their misfits.
+pub(super) fn filtered(changes: &RowChanges, is_kept: &[bool]) -> Result<RowChanges> {
+    fn kept<T: Clone>(values: &[T], is_kept: &[bool]) -> Vec<T> {
+        values
+            .iter()
+            .zip(is_kept)
+            .filter(|(_, is_kept)| **is_kept)
+            .map(|(value, _)| value.clone())
+            .collect()
+    }
+    Ok(RowChanges {
+        rows: filter_record_batch(&changes.rows, &BooleanArray::from(is_kept.to_vec()))
+            .map_err(failed)?,
+        is_deletion: kept(&changes.is_deletion, is_kept),
+        transactions: kept(&changes.transactions, is_kept),
+        incomplete: Vec::new(),
+        misfits: Vec::new(),
+    })
+}
+
 /// The changes that events make to a table.
 pub(super) struct Resolved {
     pub(super) parts: Vec<Part>,
@@ -56,12 +76,12 @@ pub(super) struct Resolved {
     pub(super) lacks_a_row: bool,
 }
 
-fn failed(error: ArrowError) -> Error {
+pub(super) fn failed(error: ArrowError) -> Error {
     Error::compute("apply the changes of a database", error)
 }
 
 /// Returns the columns of a relation without NOT NULL. A deletion may have nothing but its key.
-fn nullable(relation: &Definition) -> SchemaRef {
+pub(super) fn nullable(relation: &Definition) -> SchemaRef {
     let fields = relation.schema.fields().iter().map(|it| Field::clone(it).with_nullable(true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -80,7 +100,7 @@ pub(super) fn since_truncation(events: &[TableEvent]) -> (bool, Vec<&RowChanges>
 }
 
 /// Returns changes of a table without a key as weighted rows.
-pub(super) fn whole_rows(changes: &RowChanges, relation: &Definition) -> Result<Batch> {
+fn whole_rows(changes: &RowChanges, relation: &Definition) -> Result<Batch> {
     weighted(conform(&changes.rows, &relation.schema)?, changes.is_deletion.iter().copied())
 }
 
@@ -109,11 +129,12 @@ pub(super) async fn rewritten(
     parts.finish().await
 }
 
-/// Applies events to the rows of a table.
+/// Applies events to the rows of a table. Without a key, its `virtual_columns` do not identify a row.
 pub(super) async fn resolve(
     timeline: &Arc<Timeline>,
     rows: &Snapshot,
     events: &[TableEvent],
+    virtual_columns: &[String],
     context: &ConnectorContext,
 ) -> Result<Resolved> {
     let (relation, (truncates, changes)) = (&rows.relation, since_truncation(events));
@@ -123,8 +144,16 @@ pub(super) async fn resolve(
     }
     if relation.key.is_empty() {
         let mut writer = PartWriter::new(relation, context);
-        for changes in changes {
-            writer.push(whole_rows(changes, relation)?).await?;
+        if virtual_columns.is_empty()
+            || changes.iter().all(|changes| !changes.is_deletion.contains(&true))
+        {
+            for changes in changes {
+                writer.push(whole_rows(changes, relation)?).await?;
+            }
+        } else {
+            writer
+                .push(matched(&changes, (rows, truncates), virtual_columns, context).await?)
+                .await?;
         }
         parts.extend(writer.finish().await?);
     } else if !changes.is_empty() {
@@ -148,6 +177,53 @@ pub(super) async fn resolve(
         }
     }
     Ok(Resolved { parts, lacks_a_row })
+}
+
+/// Returns changes of a table without a key, in which each deletion has the virtual values of a row that
+/// equals it in the other columns. That row is among the changes, or is stored unless `is_truncated`.
+async fn matched(
+    changes: &[&RowChanges],
+    (stored, is_truncated): (&Snapshot, bool),
+    virtual_columns: &[String],
+    context: &ConnectorContext,
+) -> Result<Batch> {
+    let schema = &stored.relation.schema;
+    let fields = schema.fields().iter().filter(|field| !virtual_columns.contains(field.name()));
+    let encoder = RowEncoder::of_rows(&Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>())))?;
+    let batches = changes.iter().map(|it| conform(&it.rows, schema)).collect::<Result<Vec<_>>>()?;
+    let rows = concat_batches(schema, &batches).map_err(failed)?;
+    let is_deletion: Vec<_> =
+        changes.iter().flat_map(|it| it.is_deletion.iter().copied()).collect();
+    let keys = encoder.encode(&rows)?;
+    let deleted: HashSet<_> = keys
+        .iter()
+        .zip(&is_deletion)
+        .filter(|(_, deletes)| **deletes)
+        .map(|(key, _)| key)
+        .collect();
+    let (mut old, mut batches) = (Vec::new(), stored.read(schema, context));
+    while !is_truncated && let Some(batch) = batches.try_next().await? {
+        let is_deleted =
+            encoder.encode(&batch)?.iter().map(|key| Some(deleted.contains(&key))).collect();
+        old.push(filter_record_batch(&batch, &is_deleted).map_err(failed)?);
+    }
+    let old = concat_batches(schema, &old).map_err(failed)?;
+    let old_keys = encoder.encode(&old)?;
+    let mut present = HashMap::<_, Vec<_>>::new();
+    for (row, key) in old_keys.iter().enumerate() {
+        present.entry(key).or_default().push((1, row));
+    }
+    let sources = keys.iter().enumerate().map(|(row, key)| {
+        let equal = present.entry(key).or_default();
+        if is_deletion[row] {
+            return equal.pop().unwrap_or((0, row));
+        }
+        equal.push((0, row));
+        (0, row)
+    });
+    let rows =
+        interleave_record_batch(&[&rows, &old], &sources.collect::<Vec<_>>()).map_err(failed)?;
+    weighted(rows, is_deletion.into_iter())
 }
 
 /// Returns the rows that upserts leave in an empty table.

@@ -5,7 +5,6 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Result;
 
-use super::SourceFault;
 use super::messages::faults_of_tables;
 use super::status::described;
 use crate::script::pipelines::Pipelines;
@@ -52,11 +51,9 @@ impl Pipelines {
         let (state, error, _) = described(status.connection.fault());
         let error = error.or_else(|| faults_of_tables(&id, &status, catalog).next());
         let mut states = vec![state];
-        for table in catalog.tables_of_source(&id) {
-            let Some((served, mirror)) = table.generation().zip(table.mirror()) else { continue };
-            let copying = (served.number != mirror.newest).then_some(SourceFault::Copying(0, None));
-            states.push(described(status.fault_of((served.table, mirror.newest)).or(copying)).0);
-        }
+        states.extend(
+            catalog.tables_of_source(&id).map(|table| described(status.fault_of_newest(table)).0),
+        );
         let state = SourceHealth::STATES.into_iter().rfind(|state| states.contains(state))?;
         // Until this leader has read the log, the source is as old as its stored position.
         let stored_ms = || {

@@ -80,18 +80,25 @@ impl Pipelines {
     }
 }
 
-/// Describes each table of a source that has stopped or waits for a cause of its own.
+/// Describes each table of a source that has stopped, waits for a cause of its own, or has misfits.
 pub(super) fn faults_of_tables<'a>(
     id: &'a str,
     status: &'a Status,
     catalog: &'a Catalog,
 ) -> impl Iterator<Item = String> {
-    catalog.tables_of_source(id).filter_map(|table| {
-        let fault = match status.tables.get(&(table.generation()?.table, table.mirror()?.newest))? {
-            Progress::Stopped(cause) => SourceFault::Stopped(cause.clone()),
-            Progress::Waiting(cause) => SourceFault::Waiting(cause.clone()),
-            Progress::Copying(..) | Progress::Consistent => return None,
+    catalog.tables_of_source(id).flat_map(|table| {
+        let progress = |number| status.tables.get(&(table.generation()?.table, number?));
+        let [served, newest] =
+            [table.generation().map(|id| id.number), table.mirror().map(|mirror| mirror.newest)];
+        let fault = match (progress(newest), progress(served)) {
+            (Some(Progress::Stopped(cause)), _) => Some(SourceFault::Stopped(cause.clone())),
+            (Some(Progress::Waiting(cause)), _) => Some(SourceFault::Waiting(cause.clone())),
+            (_, Some(Progress::Stopped(cause))) => Some(SourceFault::Recopying(cause.clone())),
+            _ => None,
         };
-        Some(format!("table '{}' {fault}", table.name))
+        let misfits = table.attributes.obstacles.misfits.iter();
+        let misfits =
+            misfits.map(|(column, text)| format!("column '{column}' of '{}' {text}", table.name));
+        fault.map(|fault| format!("table '{}' {fault}", table.name)).into_iter().chain(misfits)
     })
 }

@@ -9,13 +9,16 @@ use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
 use rainstorm_catalog::{GenerationId, SharedSource, TableDefinition};
 use rainstorm_core::connector::LeaseStore;
-use rainstorm_core::connector::upstream::{HasHistory, Log, LogEvent, Revision, Upstream};
+use rainstorm_core::connector::upstream::{
+    HasHistory, Log, LogEvent, ParentChanges, Revision, Upstream,
+};
 use rainstorm_core::{Error, ErrorKind, JobId, Result};
 use rainstorm_pipelines::source::{ConnectionEvent, Key};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
+use super::cascades;
 use super::changes::TableEvent;
 use super::open::{OpenTransaction, TRANSACTION_MIB, held_bytes_max};
 use super::ranges::Copied;
@@ -99,7 +102,8 @@ async fn attempt(
         upstream_of(&record, &pipelines.node.connectors)?,
         own.managed().ok_or_else(|| unreadable(own))?,
     );
-    let tables = Tables::load(pipelines, &timeline, &upstream, (&source.id, &snapshot.catalog))?;
+    let tables = Tables::load(pipelines, &timeline, &upstream, (source, &snapshot.catalog))?;
+    *lock(&source.upstream) = Some(Arc::clone(&upstream));
     let (position, stored_at) = (String::new(), pipelines.node.clock.instant());
     let (source, pipelines) = (Arc::clone(source), Arc::clone(pipelines));
     let (events, copies, open) = Default::default();
@@ -179,6 +183,12 @@ pub(super) async fn delete(
     let files = store.list(Some(&directory)).map_ok(|file| file.location).boxed();
     let deleted = store.delete_stream(files).try_collect::<Vec<_>>().await;
     deleted.map(drop).map_err(|error| Error::storage("delete the files of a source", error))
+}
+
+/// An event that the mirror must handle before it takes further ones.
+enum Interruption {
+    Revised(Key, Revision),
+    Cascade(Key, ParentChanges),
 }
 
 struct Mirror {
@@ -264,16 +274,25 @@ impl Mirror {
             (self.pipelines.planner.catalog.changes(), Instant::MIN);
         changes.mark_changed();
         loop {
-            self.tables.request_copies(&mut self.copies);
+            self.tables.request_copies(&self.position, &mut self.copies);
             let (mut is_due, was_connected) = (false, self.is_connected);
             tokio::select! {
                 event = log.next() => {
-                    if let Some((key, revision)) = self.take(event?, log.as_mut(), keys)? {
-                        self.commit().await?;
-                        return self.tables.revise(key, revision).await;
+                    match self.take(event?, log.as_mut(), keys)? {
+                        Some(Interruption::Revised(key, revision)) => {
+                            self.commit().await?;
+                            return self.tables.revise(key, revision).await;
+                        }
+                        Some(Interruption::Cascade(key, parents)) => {
+                            is_due = self.commit().await?;
+                            let storage = (&self.timeline, &self.pipelines.node.connectors);
+                            let generations = &mut self.tables.generations;
+                            Box::pin(cascades::apply((key, parents), generations, &mut self.open, storage)).await?;
+                        }
+                        None => {}
                     }
                     if self.open.should_spill() {
-                        is_due = self.commit().await?;
+                        is_due |= self.commit().await?;
                         let context = &self.pipelines.node.connectors;
                         Box::pin(self.open.spill(&mut self.tables.generations, &self.timeline, context)).await?;
                     }
@@ -288,15 +307,24 @@ impl Mirror {
                 },
                 () = self.tables.subscribed() => is_due = true,
                 _ = changes.changed() => is_due = true,
+                () = self.source.wake.notified() => is_due = true,
                 () = clock.sleep_until(next_report) => is_due = self.tables.is_waiting(),
             }
             is_due |= self.commit().await?;
             log.confirm(&self.stored);
+            let has_passed = |end: &str| self.upstream.has_passed(&self.position, end);
+            let flushes: Vec<_> = lock(&self.source.flushes)
+                .extract_if(.., |(end, reply)| reply.is_closed() || has_passed(end))
+                .collect();
+            is_due |= !flushes.is_empty();
             let is_outdated = is_due && self.tables.reconcile().await?;
             if is_due || self.is_connected != was_connected || clock.instant() >= next_report {
                 let interrupted = log.obstacle().map(ConnectionEvent::Interrupted);
                 self.report(interrupted.or(self.is_connected.then_some(ConnectionEvent::LogRead)));
                 next_report = clock.instant() + REPORT_INTERVAL;
+            }
+            for (_, reply) in flushes {
+                drop(reply.send(self.tables.followed().1));
             }
             if is_outdated || self.tables.followed_keys().ne(keys.iter().copied()) {
                 return Ok(());
@@ -304,13 +332,13 @@ impl Mirror {
         }
     }
 
-    /// Takes an event and those that are ready after it. Returns the revision that ends the log, if any.
+    /// Takes an event and those that are ready after it. Returns the one that interrupts them, if any.
     fn take(
         &mut self,
         first: LogEvent,
         log: &mut dyn Log,
         keys: &[Key],
-    ) -> Result<Option<(Key, Revision)>> {
+    ) -> Result<Option<Interruption>> {
         let (mut event, mut rows, mut bytes) = (first, 0, 0);
         let key = |index: usize| {
             keys.get(index)
@@ -321,45 +349,47 @@ impl Mirror {
             match event {
                 LogEvent::Changes(table, changes) => {
                     rows += changes.rows.num_rows();
-                    self.open.push(key(table)?, TableEvent::Changes(changes));
+                    let key = key(table)?;
+                    match self
+                        .tables
+                        .generations
+                        .get(&key)
+                        .map(|table| table.admit(changes, &self.timeline))
+                    {
+                        Some(Ok(changes)) => self.open.push(key, TableEvent::Changes(changes)),
+                        Some(Err(cause)) => {
+                            return Ok(Some(Interruption::Revised(
+                                key,
+                                Revision::Incompatible(cause.to_string()),
+                            )));
+                        }
+                        None => {}
+                    }
                 }
                 LogEvent::Truncation(table, id) => {
                     self.open.push(key(table)?, TableEvent::Truncation(id));
+                }
+                LogEvent::Cascade(table, parents) => {
+                    return Ok(Some(Interruption::Cascade(key(table)?, parents)));
                 }
                 LogEvent::End { position, states } => {
                     (self.position, self.is_connected) = (position, true);
                     let now_ms = || Some(self.pipelines.node.clock.now_ms());
                     *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
                     bytes += self.open.bytes;
-                    let OpenTransaction { events, spilled, .. } = std::mem::take(&mut self.open);
-                    for (key, event) in events {
-                        self.events.last.entry(key).or_default().push(event);
-                    }
                     for (table, state) in states {
                         self.tables
                             .generations
                             .entry(key(table)?)
                             .and_modify(|it| it.set_connector_state(state));
                     }
-                    if !spilled.is_empty() {
-                        for (key, parts) in spilled {
-                            self.tables
-                                .generations
-                                .entry(key)
-                                .and_modify(|table| table.add_spilled(parts));
-                        }
-                        return Ok(None);
-                    }
-                    // A history must have a row that one transaction adds and the next removes.
-                    let mut changed =
-                        self.events.last.keys().filter_map(|key| self.tables.generations.get(key));
-                    if changed.any(|table| self.timeline.has_history(table.relation.url()))
-                        && !(self.timeline.uses_version_4() && self.events.end_step())
-                    {
+                    if !self.end_transaction()? {
                         return Ok(None);
                     }
                 }
-                LogEvent::Revised(table, revision) => return Ok(Some((key(table)?, revision))),
+                LogEvent::Revised(table, revision) => {
+                    return Ok(Some(Interruption::Revised(key(table)?, revision)));
+                }
             }
             let has_room = rows < COMMIT_ROWS && bytes + self.open.bytes <= held_bytes_max();
             match has_room.then(|| log.next().now_or_never()).flatten() {
@@ -369,18 +399,41 @@ impl Mirror {
         }
     }
 
-    /// Stops a generation before a transaction that is too large, and asks for a copy that has it.
+    /// Adds the open transaction to the next commit. Returns whether that may take further ones.
+    fn end_transaction(&mut self) -> Result<bool> {
+        let OpenTransaction { events, spilled, .. } = std::mem::take(&mut self.open);
+        let generations = &mut self.tables.generations;
+        for (key, event) in events {
+            generations.get_mut(&key).map_or(Ok(()), |table| table.note_misfits(&event, true))?;
+            self.events.last.entry(key).or_default().push(event);
+        }
+        if !spilled.is_empty() {
+            for (key, parts) in spilled {
+                generations.entry(key).and_modify(|table| table.add_spilled(parts));
+            }
+            return Ok(false);
+        }
+        // A history must have a row that one transaction adds and the next removes.
+        let mut changed = self.events.last.keys().filter_map(|key| generations.get(key));
+        Ok(!changed.any(|table| self.timeline.has_history(table.relation.url()))
+            || self.timeline.uses_version_4() && self.events.end_step())
+    }
+
+    /// Stops a generation before a transaction that is too large. The next copy has it.
     async fn copy_instead(&mut self, key: Key) -> Result<()> {
         self.commit().await?;
-        self.tables.revise(key, Revision::NeedsCopy).await?;
-        let cause = format!(
-            "a transaction has more than {TRANSACTION_MIB} MiB of changes, so a new copy is being made"
-        );
+        let cause = format!("a transaction has more than {TRANSACTION_MIB} MiB of changes");
         self.tables.revise(key, Revision::Incompatible(cause)).await
     }
 
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
     async fn commit(&mut self) -> Result<bool> {
+        let has_news = self.write().await?;
+        self.tables.serving.record_misfits(&self.tables.generations, true).await?;
+        Ok(has_news)
+    }
+
+    async fn write(&mut self) -> Result<bool> {
         let (mut writes, now) = (Vec::new(), self.pipelines.node.clock.instant());
         let generations = &mut self.tables.generations;
         let mut steps = self
@@ -413,6 +466,7 @@ impl Mirror {
             (Arc::clone(&self.relation), Some(serde_json::json!(position).to_string().into()));
         writes.push(MirrorWrite { relation, parts: Vec::new(), state, ends: false });
         steps.push(writes);
+        self.tables.serving.record_misfits(&self.tables.generations, false).await?;
         self.timeline.write_mirror_steps(steps).await?;
         (self.stored, self.stored_at) = (position.log, now);
         Ok(has_news)

@@ -3,27 +3,36 @@
 //! Statements only change the catalog. Each source has a *mirror* on the leader, which reads the log once,
 //! and commits whole transactions to the timeline together with its position.
 //!
-//! - `steps`: the statements, which wait for the mirrors
+//! - `steps`, `flush`, `verify`: the statements, which wait for the mirrors
 //! - `mirror`: the task of one source
-//! - `tables`: adds, serves and removes the generations of its tables
+//! - `tables`: adds and removes the generations of its tables
+//! - `serving`: gives them to the catalog, and stops the views that cannot follow
 //! - `generation`: one copy of a table, and how it is reconciled with the log
 //! - `changes`: turns what the log says about a table into changes of whole rows
+//! - `misfits`: the values that do not fit their columns
+//! - `cascades`, `foreign_keys`: the changes by foreign keys that the log omits
 //! - `transactions`: keeps the transactions of one commit apart, for histories
 //! - `health`: the state and the lag of each source, for the metrics
 //! - `messages`: collects the errors and warnings that are stored
 //! - `status`: what the leader knows of each source
 
+mod cascades;
 mod changes;
+mod flush;
+mod foreign_keys;
 mod generation;
 pub(crate) mod health;
 mod messages;
 mod mirror;
+mod misfits;
 mod open;
 mod ranges;
+mod serving;
 pub(super) mod status;
 mod steps;
 mod tables;
 mod transactions;
+mod verify;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, ProcessBudget, Reservation};
-use rainstorm_relation::Part;
-use rainstorm_timeline::Timeline;
+use rainstorm_relation::{Part, Snapshot};
+use rainstorm_timeline::{Timeline, with_uncommitted};
 
 use super::changes::TableEvent;
 use super::generation::Generation;
@@ -32,6 +32,10 @@ pub(super) struct OpenTransaction {
     pub(super) bytes: usize,
     /// The whole-row changes of its earlier events.
     pub(super) spilled: BTreeMap<Key, Vec<Part>>,
+    /// How many of `events` a lookup has seen, and the changes that those make to its table.
+    resolved: BTreeMap<Key, (usize, Vec<Part>)>,
+    /// How often foreign keys have looked up rows.
+    pub(super) lookups: usize,
     /// The bytes that the last spill has left in memory.
     kept_bytes: usize,
     memory: Option<Reservation>,
@@ -53,6 +57,42 @@ impl OpenTransaction {
         self.bytes > self.kept_bytes + held_bytes_max()
     }
 
+    /// Returns the rows of a table with the events so far. All earlier transactions must be committed.
+    pub(super) async fn rows_of(
+        &mut self,
+        key: Key,
+        table: &Generation,
+        timeline: &Arc<Timeline>,
+        context: &ConnectorContext,
+    ) -> Result<Snapshot> {
+        // A copy changes the rows to which the events apply.
+        let known = self.resolved.remove(&key).filter(|_| !table.is_copying());
+        let (seen, mut parts) =
+            known.unwrap_or_else(|| (0, self.spilled.get(&key).cloned().unwrap_or_default()));
+        let stored = table.rows(timeline).await?;
+        let with = |parts: &[Part]| {
+            if parts.is_empty() {
+                stored.clone()
+            } else {
+                with_uncommitted(stored.clone(), parts.to_vec())
+            }
+        };
+        let events: Vec<_> = self.events[seen..]
+            .iter()
+            .filter(|(own, _)| *own == key)
+            .map(|(_, event)| event.clone())
+            .collect();
+        if !events.is_empty() {
+            let resolved = table.resolve(timeline, &with(&parts), &events, context).await?;
+            parts = Part::coalesce([parts, resolved.parts].concat());
+        }
+        let rows = with(&parts);
+        if !table.is_copying() {
+            self.resolved.insert(key, (self.events.len(), parts));
+        }
+        Ok(rows)
+    }
+
     /// Turns the events of the consistent tables into changes. All earlier transactions must be committed.
     pub(super) async fn spill(
         &mut self,
@@ -65,11 +105,14 @@ impl OpenTransaction {
             by_table.entry(key).or_default().push(event);
         }
         self.bytes = 0;
+        self.resolved.clear();
         for (key, mut events) in by_table {
             if let Some(table) = generations.get_mut(&key).filter(|table| table.is_consistent()) {
                 // The last event stays, because the next one may need it.
                 let count = events.iter().rposition(|event| !event.continues_update()).unwrap_or(0);
                 let earlier: Vec<_> = events.drain(..count).collect();
+                // The transaction may yet become void.
+                earlier.iter().try_for_each(|event| table.note_misfits(event, false))?;
                 write_of(table, &earlier, self.spilled.entry(key).or_default(), timeline, context)
                     .await?;
             }

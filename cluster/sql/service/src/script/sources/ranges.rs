@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::RecordBatch;
 use futures::TryStreamExt as _;
+use rainstorm_catalog::OnError;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
@@ -13,6 +14,8 @@ use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use rainstorm_relation::{Part, PartWriter, conform};
 use rainstorm_timeline::Definition;
 
+use super::changes::insertions;
+use super::misfits::{Misfits, admit};
 use super::open::held_bytes_max;
 
 /// The most rows of one range. It has fewer if they are too large for the memory of a source.
@@ -25,6 +28,7 @@ pub(super) struct Copied {
     pub(super) rows: Vec<RecordBatch>,
     /// Those of a table without.
     pub(super) parts: Vec<Part>,
+    pub(super) misfits: Misfits,
     pub(super) last_key: Option<String>,
     pub(super) includes: Box<dyn Fn(&str) -> bool + Send + Sync>,
     pub(super) end: String,
@@ -39,6 +43,7 @@ pub(super) async fn read_range(
     subscription: &Subscription,
     mut range: KeyRange,
     (relation, context): (&Arc<Definition>, &ConnectorContext),
+    on_error: OnError,
     count: &AtomicU64,
 ) -> Result<Copied> {
     let bytes_max = held_bytes_max();
@@ -47,6 +52,7 @@ pub(super) async fn read_range(
             upstream.copy(subscription, range.clone()).await?;
         let (mut rows, mut writer) = (Vec::new(), PartWriter::new(relation, context));
         let (mut last_key, mut read_rows, mut bytes) = (None, 0, 0);
+        let mut misfits = Misfits::default();
         // A range is meant to take half of the memory, so that one with somewhat larger rows still fits.
         let fitting = |rows: usize, bytes: usize| {
             (rows * (bytes_max / 2) / bytes.max(1)).clamp(1, RANGE_ROWS)
@@ -55,6 +61,8 @@ pub(super) async fn read_range(
             read_rows += batch.rows.num_rows();
             count.store(read_rows as u64, Ordering::Relaxed);
             last_key = batch.last_key;
+            let batch = admit(insertions(batch.rows, batch.misfits), on_error, relation)?;
+            misfits.note(&batch, relation, false)?;
             let batch = conform(&batch.rows, &relation.schema)?;
             if range == KeyRange::All {
                 writer.push(Batch::insert(batch)).await?;
@@ -78,6 +86,7 @@ pub(super) async fn read_range(
             range,
             rows,
             parts,
+            misfits,
             last_key,
             includes,
             end,

@@ -15,7 +15,7 @@ use crate::script::ScriptRun;
 use crate::script::notices::Notices;
 
 /// How often the client is told of the progress, at most.
-const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a statement still waits for.
 enum Pending {
@@ -39,12 +39,13 @@ impl ScriptRun {
         let (mut reports, mut changes) =
             (source.status.subscribe(), scripts.planner.catalog.changes());
         loop {
+            // A stopped generation is reported only after the catalog has got its successor.
+            let status = reports.borrow_and_update().clone();
             let catalog = &scripts.planner.catalog.snapshot().await?.catalog;
             if catalog.source_with_id(id).is_none() && awaited.is_empty() {
                 source.removed.cancelled().await;
                 return Ok(());
             }
-            let status = reports.borrow_and_update().clone();
             let reason = match pending(catalog, id, awaited, &status) {
                 Ok(Pending::Nothing) => {
                     self.session.note_write();
@@ -96,8 +97,8 @@ fn pending(catalog: &Catalog, id: &str, awaited: &[Key], status: &Status) -> Res
         match status.fault_of((served.table, mirror.newest)) {
             Some(SourceFault::Stopped(cause)) => {
                 return Err(Error::Invalid(format!(
-                    "cannot copy table '{}': {cause}; source '{name}' keeps it as stopped, and its \
-                     other tables continue",
+                    "cannot copy table '{}': {cause}; source '{name}' keeps it as stopped and tries again, \
+                     and its other tables continue",
                     table.name
                 )));
             }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, ready};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -17,9 +17,12 @@ use rainstorm_planner::Planner;
 use rainstorm_timeline::Timeline;
 use tokio::task::{Id, JoinSet};
 
+use super::cascades::stop_orphans;
 use super::generation::Generation;
 use super::mirror::delete;
 use super::ranges::Copied;
+use super::serving::Serving;
+use super::status::{Check, Source};
 use crate::script::pipelines::Pipelines;
 use crate::script::views::hand_over;
 
@@ -31,7 +34,12 @@ struct Wanted {
     table: Arc<TableDefinition>,
     served: u64,
     mirror: Mirror,
+    /// The twin of the served generation, while VERIFY wants one.
+    checked: Option<u64>,
 }
+
+/// A subscription, with a mark that the log must pass before its copy begins.
+type Granted = (Subscription, Option<String>);
 
 impl Wanted {
     fn described(&self) -> source::Wanted<RemoteName> {
@@ -39,7 +47,7 @@ impl Wanted {
             served: self.served,
             newest: self.mirror.newest,
             remote: self.mirror.remote.clone(),
-            columns: self.table.columns.len(),
+            checked: self.checked,
         }
     }
 }
@@ -49,29 +57,39 @@ pub(super) struct Tables {
     pipelines: Arc<Pipelines>,
     timeline: Arc<Timeline>,
     upstream: Arc<dyn Upstream>,
-    source: String,
+    source: Arc<Source>,
+    pub(super) serving: Serving,
     /// The definition of the source at the last reconciliation.
     definition: Option<SharedSource>,
     /// The served and the newest generation of each table.
     pub(super) generations: BTreeMap<Key, Generation>,
     machine: source::Tables<RemoteName>,
     /// At most one task, which subscribes to tables, and what it has returned.
-    subscribing: JoinSet<Vec<(Key, Result<Subscription>)>>,
-    subscribed: Vec<(Key, Result<Subscription>)>,
+    subscribing: JoinSet<Vec<(Key, Result<Granted>)>>,
+    subscribed: Vec<(Key, Result<Granted>)>,
     /// At most one task, which returns the tables that it has unsubscribed.
     unsubscribing: JoinSet<Vec<RemoteName>>,
 }
 
-fn is_transient(error: &Error) -> bool {
+pub(super) fn is_transient(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable)
 }
 
-fn wanted_in(catalog: &Catalog, source: &str) -> BTreeMap<u64, Wanted> {
+fn wanted_in(catalog: &Catalog, source: &Source) -> BTreeMap<u64, Wanted> {
+    let checks = lock(&source.checks);
     let wanted = |table: &Arc<TableDefinition>| {
         let (id, mirror) = (table.generation()?, table.mirror()?);
-        Some((id.table, Wanted { table: Arc::clone(table), served: id.number, mirror }))
+        Some((
+            id.table,
+            Wanted {
+                table: Arc::clone(table),
+                served: id.number,
+                mirror,
+                checked: checks.get(&id.table).map(|check| check.twin),
+            },
+        ))
     };
-    catalog.tables_of_source(source).filter_map(wanted).collect()
+    catalog.tables_of_source(&source.id).filter_map(wanted).collect()
 }
 
 /// Returns the generations that the timeline has of the tables of a source.
@@ -86,11 +104,11 @@ impl Tables {
         pipelines: &Arc<Pipelines>,
         timeline: &Arc<Timeline>,
         upstream: &Arc<dyn Upstream>,
-        (source, catalog): (&str, &Catalog),
+        (source, catalog): (&Arc<Source>, &Catalog),
     ) -> Result<Self> {
         let (mut generations, mut published) = (BTreeMap::new(), BTreeSet::new());
         let wanted = wanted_in(catalog, source);
-        for id in stored_generations(timeline, source) {
+        for id in stored_generations(timeline, &source.id) {
             let (key, table) = ((id.table, id.number), wanted.get(&id.table));
             let name = table.map_or("", |it| &it.table.name);
             let Some(generation) = Generation::stored(name, id, timeline)? else { continue };
@@ -103,7 +121,8 @@ impl Tables {
             pipelines: Arc::clone(pipelines),
             timeline: Arc::clone(timeline),
             upstream: Arc::clone(upstream),
-            source: source.to_owned(),
+            source: Arc::clone(source),
+            serving: Serving::new(pipelines, &source.id, catalog),
             definition: None,
             generations,
             machine: source::Tables::new(published),
@@ -114,7 +133,7 @@ impl Tables {
     }
 
     fn id(&self, (table, number): Key) -> GenerationId {
-        GenerationId { source: self.source.clone(), table, number }
+        GenerationId { source: self.source.id.clone(), table, number }
     }
 
     pub(super) fn definition(&self) -> Option<&SharedSource> {
@@ -132,7 +151,12 @@ impl Tables {
 
     pub(super) fn progress(&self) -> BTreeMap<Key, Progress> {
         let own = self.generations.iter().map(|(key, generation)| (*key, generation.progress()));
-        self.machine.progress(own.collect())
+        let blocked = self
+            .serving
+            .blocked
+            .iter()
+            .map(|(key, cause)| (*key, Progress::Stopped(cause.clone())));
+        self.machine.progress(own.chain(blocked).collect())
     }
 
     /// Returns whether something becomes due as time passes.
@@ -159,13 +183,19 @@ impl Tables {
     }
 
     /// Starts a task for each range that may be read now.
-    pub(super) fn request_copies(&mut self, copies: &mut JoinSet<(Key, Result<Copied>)>) {
+    pub(super) fn request_copies(
+        &mut self,
+        position: &str,
+        copies: &mut JoinSet<(Key, Result<Copied>)>,
+    ) {
         let mut under_way = self.generations.values().filter(|copy| copy.is_reading()).count();
         for (&key, generation) in &mut self.generations {
             let is_under_way = generation.is_reading();
             if self.machine.may_copy(key, is_under_way, under_way)
-                && let Some(request) =
-                    generation.request(&self.upstream, &self.pipelines.node.connectors)
+                && let Some(request) = generation.request(
+                    (&self.upstream, position),
+                    (&self.timeline, &self.pipelines.node.connectors),
+                )
             {
                 under_way += usize::from(!is_under_way);
                 generation.note_task(copies.spawn(async move { (key, request.await) }));
@@ -197,41 +227,58 @@ impl Tables {
             Revision::Incompatible(cause) => generation.stop(cause),
             Revision::Extended { subscription, values } => {
                 match generation
-                    .extend((subscription, values), &self.timeline, &self.pipelines.node.connectors)
+                    .extend(
+                        (*subscription, values),
+                        &self.timeline,
+                        &self.pipelines.node.connectors,
+                    )
                     .await
                 {
                     Err(Error::Invalid(cause)) => generation.stop(cause),
                     extended => extended?,
                 }
             }
-            Revision::NeedsCopy => {
-                let ask = |mut catalog: Catalog| {
-                    if let Some(Wanted { table, mirror, .. }) =
-                        wanted_in(&catalog, &self.source).remove(&key.0)
-                    {
-                        let mut table = Arc::unwrap_or_clone(table);
-                        table
-                            .set_mirror(&Mirror { newest: mirror.newest.max(key.1 + 1), ..mirror });
-                        catalog.put_relation(Relation::Table(Arc::new(table)));
-                    }
-                    ready(Ok(catalog))
-                };
-                self.pipelines.planner.change_catalog(ask).await?;
+            Revision::NeedsCopy
+                if lock(&self.source.checks)
+                    .get(&key.0)
+                    .is_some_and(|check| check.twin == key.1) =>
+            {
+                generation.stop("it has changed".to_owned());
             }
+            Revision::NeedsCopy => self.copy_again(key).await?,
         }
         Ok(())
     }
 
+    /// Asks the catalog for the generation after this one, unless it has a later one.
+    async fn copy_again(&self, key: Key) -> Result<()> {
+        let ask = |mut catalog: Catalog| {
+            if let Some(Wanted { table, mirror, .. }) =
+                wanted_in(&catalog, &self.source).remove(&key.0)
+                && mirror.newest == key.1
+            {
+                let mut table = Arc::unwrap_or_clone(table);
+                table.set_mirror(&Mirror { newest: key.1 + 1, ..mirror });
+                catalog.put_relation(Relation::Table(Arc::new(table)));
+            }
+            ready(Ok(catalog))
+        };
+        self.pipelines.planner.change_catalog(ask).await
+    }
+
     /// Brings the generations and the catalog into line. Returns whether a subscription has changed.
     pub(super) async fn reconcile(&mut self) -> Result<bool> {
-        self.serve().await?;
+        self.serving.serve(&self.generations, self.timeline.uses_version_4()).await?;
         let catalog = &self.pipelines.planner.catalog.snapshot().await?.catalog;
         let wanted = wanted_in(catalog, &self.source);
-        self.definition = catalog.source_with_id(&self.source).and_then(|own| own.shared_source());
+        self.definition =
+            catalog.source_with_id(&self.source.id).and_then(|own| own.shared_source());
         self.take_subscriptions(&wanted);
         self.generations.retain(|(table, number), _| {
             wanted.get(table).is_some_and(|table| table.described().needs(*number))
         });
+        stop_orphans(&mut self.generations);
+        self.answer_checks(&wanted).await?;
         let mut has_changed = false;
         for (key, generation) in &mut self.generations {
             has_changed |= generation.set_superseded(key.1 < wanted[&key.0].mirror.newest);
@@ -243,6 +290,7 @@ impl Tables {
         for effect in self.machine.reconcile(&facts, self.pipelines.node.clock.instant()) {
             match effect {
                 Effect::Unsubscribe(tables) => self.unsubscribe(tables),
+                Effect::CopyAgain(key) => self.copy_again(key).await?,
                 Effect::Delete(key) => {
                     delete(&self.pipelines, &self.timeline, &self.id(key)).await?;
                 }
@@ -252,11 +300,59 @@ impl Tables {
         Ok(has_changed)
     }
 
+    /// Begins the twins that VERIFY has asked for, and gives it those that are consistent.
+    async fn answer_checks(&mut self, wanted: &BTreeMap<u64, Wanted>) -> Result<()> {
+        let open = |(table, check): (&u64, &Check)| {
+            check.reply.as_ref().map(|_| (*table, check.served, check.twin))
+        };
+        let checks: Vec<_> = lock(&self.source.checks).iter().filter_map(open).collect();
+        for (table, served, twin) in checks {
+            let is_current = wanted
+                .get(&table)
+                .is_some_and(|own| (own.served, own.mirror.newest) == (served, served));
+            let original = self
+                .generations
+                .get(&(table, served))
+                .filter(|own| is_current && !own.is_stopped());
+            let answer = match (original, self.generations.get(&(table, twin))) {
+                (None, _) => Err("it has changed".to_owned()),
+                (Some(original), None) => {
+                    // `wanted` may be older than the request.
+                    if wanted[&table].checked == Some(twin) {
+                        self.generations.insert((table, twin), original.twin(twin)?);
+                    }
+                    continue;
+                }
+                (_, Some(copy)) if let Progress::Stopped(cause) = copy.progress() => Err(cause),
+                (Some(original), Some(copy)) => {
+                    if !original.is_consistent()
+                        || !copy.is_consistent()
+                        || original.relation.schema != copy.relation.schema
+                    {
+                        continue;
+                    }
+                    Ok([original.rows(&self.timeline).await?, copy.rows(&self.timeline).await?])
+                }
+            };
+            let mut checks = lock(&self.source.checks);
+            if let Some(reply) = checks
+                .get_mut(&table)
+                .filter(|check| check.twin == twin)
+                .and_then(|check| check.reply.take())
+            {
+                drop(reply.send(answer));
+            }
+        }
+        Ok(())
+    }
+
     /// Makes a generation of each subscription that the database has granted.
     fn take_subscriptions(&mut self, wanted: &BTreeMap<u64, Wanted>) {
         for (key, subscription) in std::mem::take(&mut self.subscribed) {
-            let Some(Wanted { table, .. }) = wanted.get(&key.0) else { continue };
-            let create = |subscription| Generation::new(&table.name, self.id(key), subscription);
+            let Some(Wanted { table, mirror, .. }) = wanted.get(&key.0) else { continue };
+            let create = |subscription| {
+                Generation::new(&table.name, self.id(key), subscription, mirror.on_error)
+            };
             let answer = match subscription.and_then(create) {
                 Ok(generation) => {
                     self.generations.insert(key, generation);
@@ -273,7 +369,7 @@ impl Tables {
         let subscribed = self.generations.iter().map(|(key, generation)| {
             (*key, (generation.progress().stage(), generation.subscription().name.clone()))
         });
-        let stored = stored_generations(&self.timeline, &self.source).into_iter().map(|id| {
+        let stored = stored_generations(&self.timeline, &self.source.id).into_iter().map(|id| {
             let is_replaced = self.timeline.is_replaced(&id.url());
             let is_still_read = is_replaced && self.timeline.is_still_read(&id.url());
             StoredGeneration { key: (id.table, id.number), is_replaced, is_still_read }
@@ -320,83 +416,35 @@ impl Tables {
             let kept = self
                 .pipelines
                 .planner
-                .call(move |planner| columns_in_use(planner, &catalog, &table))
+                .call(move |planner| columns_to_keep(planner, &catalog, &table))
                 .await?;
-            requests.push((key, remote, kept));
+            requests.push((key, remote, wanted[&key.0].mirror.selection.clone(), kept));
         }
         let upstream = Arc::clone(&self.upstream);
         self.subscribing.spawn(async move {
             let mut answers = Vec::new();
-            for (key, table, kept) in requests {
-                answers.push((key, upstream.subscribe(&table, &kept).await));
+            for (key, table, selection, kept) in requests {
+                let subscribe = async {
+                    let subscription = upstream.subscribe(&table, &selection, &kept).await?;
+                    // The actions that reach it through its parents may be older than the subscription.
+                    let is_chained =
+                        subscription.shape.foreign_keys.iter().any(|key| key.is_chained);
+                    Ok((
+                        subscription,
+                        if is_chained { Some(upstream.end_of_log().await?) } else { None },
+                    ))
+                };
+                answers.push((key, subscribe.await));
             }
             answers
         });
         Ok(())
     }
-
-    /// Gives the catalog each newest generation that is consistent, and the columns that a served one has
-    /// gained. A generation with which a view could not continue is stopped.
-    async fn serve(&mut self) -> Result<()> {
-        let consistent = self.generations.iter().filter(|(_, it)| it.is_consistent());
-        let consistent: Arc<BTreeMap<_, _>> =
-            Arc::new(consistent.map(|(key, it)| (*key, it.table.clone())).collect());
-        let (planner, refusals) = (&self.pipelines.planner, Arc::new(Mutex::new(BTreeMap::new())));
-        let serve = |catalog: Catalog| {
-            let wanted = wanted_in(&catalog, &self.source);
-            let due: Vec<_> = wanted
-                .into_iter()
-                .filter_map(|(table, it)| due_version(table, &it, &consistent))
-                .collect();
-            let refusals = Arc::clone(&refusals);
-            async move {
-                if due.is_empty() {
-                    return Ok(catalog);
-                }
-                planner
-                    .call(move |planner| {
-                        due.into_iter().fold(catalog, |catalog, (key, table)| {
-                            table
-                                .and_then(|it| {
-                                    planner.redefine(&catalog, it).map_err(|error| error.message)
-                                })
-                                .unwrap_or_else(|cause| {
-                                    lock(&refusals).insert(key, cause);
-                                    catalog
-                                })
-                        })
-                    })
-                    .await
-            }
-        };
-        planner.change_catalog(serve).await?;
-        for (key, cause) in std::mem::take(&mut *lock(&refusals)) {
-            self.generations
-                .entry(key)
-                .and_modify(|it| it.stop(format!("{cause}; drop or replace that first")));
-        }
-        Ok(())
-    }
 }
 
-/// Returns the generation whose definition a table of the catalog lacks, with that definition.
-fn due_version(
-    table: u64,
-    wanted: &Wanted,
-    consistent: &BTreeMap<Key, TableDefinition>,
-) -> Option<(Key, Result<TableDefinition, String>)> {
-    let columns_of = |number| Some(consistent.get(&(table, number))?.columns.len());
-    let key = (table, wanted.described().due_generation(columns_of)?);
-    let version = consistent.get(&key)?;
-    let mut version = TableDefinition { name: wanted.table.name.clone(), ..version.clone() };
-    version.set_mirror(&wanted.mirror);
-    version.succeed(&wanted.table);
-    Some((key, version.inherit_from(&wanted.table).map(|()| version)))
-}
-
-/// Returns the columns of a table that its views read, whose types a new generation should keep.
-fn columns_in_use(planner: &Planner, catalog: &Catalog, table: &TableDefinition) -> SchemaRef {
-    let (used, schema) = (planner.columns_in_use(catalog, table), table.physical_schema());
+/// Returns the columns of a table whose types a new generation should keep.
+fn columns_to_keep(planner: &Planner, catalog: &Catalog, table: &TableDefinition) -> SchemaRef {
+    let (used, schema) = (planner.columns_to_keep(catalog, table), table.physical_schema());
     let fields = schema.fields().iter().filter(|field| used.contains(field.name()));
     Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>()))
 }

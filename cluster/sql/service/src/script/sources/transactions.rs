@@ -8,7 +8,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_relation::Part;
 use rainstorm_timeline::{MirrorWrite, Timeline, with_uncommitted};
 
-use super::changes::{TableEvent, resolve};
+use super::changes::TableEvent;
 use super::generation::Generation;
 use super::status::{Key, Progress};
 
@@ -84,7 +84,7 @@ pub(super) async fn write_of(
     if !earlier.is_empty() {
         rows = with_uncommitted(rows, earlier.clone());
     }
-    let resolved = resolve(timeline, &rows, events, context).await?;
+    let resolved = table.resolve(timeline, &rows, events, context).await?;
     let parts = table.accept(resolved);
     *earlier = Part::coalesce([&earlier[..], &parts].concat());
     let relation = Arc::clone(&table.relation);

@@ -233,7 +233,7 @@ impl ScriptRun {
             self.session.note_write();
         }
         if has_definitions {
-            self.scripts.pipelines.await_forbidden_sinks().boxed().await;
+            self.scripts.pipelines.await_forbidden_builds().boxed().await;
         }
         let (mut failure, mut has_failed) = (None, false);
         for step in deferred {

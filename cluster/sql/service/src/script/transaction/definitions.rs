@@ -133,6 +133,7 @@ fn deferred_form(step: &Step, own: &Uncommitted) -> Option<Deferred> {
             step @ (PipelineStep::Draft { explains: false, .. }
             | PipelineStep::Apply(_)
             | PipelineStep::Source { .. }
+            | PipelineStep::WarnOfOtherRows(_)
             | PipelineStep::SetHistory(..)),
         ) => Some(Deferred::Pipeline(step.clone())),
         _ => None,
@@ -143,6 +144,7 @@ fn deferred_form(step: &Step, own: &Uncommitted) -> Option<Deferred> {
 fn takes_effect_at_once(step: &Step, own: &Uncommitted) -> bool {
     match step {
         Step::View(_) => deferred_form(step, own).is_none(),
+        Step::Pipeline(PipelineStep::Verify(verify)) => verify.repairs,
         Step::Maintain(_, operation) => !matches!(operation, Maintenance::ShowPartitions(_)),
         Step::AlterJob { .. }
         | Step::StopJob { .. }

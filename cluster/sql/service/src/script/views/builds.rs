@@ -27,6 +27,8 @@ pub(crate) struct Views {
     /// Held while a build of release 0.2 moves to the timeline, and whether none is left.
     pub(super) moving: tokio::sync::Mutex<()>,
     pub(super) have_moved: AtomicBool,
+    /// Whether a mirrored table has had obstacles under this leader, so that views may be forbidden.
+    pub(super) has_obstacles: AtomicBool,
     /// The ids of the drafts whose statements are running.
     pub(super) drafting: Mutex<BTreeSet<String>>,
 }
@@ -178,8 +180,11 @@ impl Index {
         builds
     }
 
-    pub(super) fn sinks(&self) -> Vec<Arc<TableDefinition>> {
-        self.by_id.values().filter(|view| view.is_sink()).cloned().collect()
+    pub(super) fn views_where(
+        &self,
+        is_wanted: impl Fn(&TableDefinition) -> bool,
+    ) -> Vec<Arc<TableDefinition>> {
+        self.by_id.values().filter(|view| is_wanted(view)).cloned().collect()
     }
 
     /// Returns the role of a build, and notes the definitions that its reconciler acts on.

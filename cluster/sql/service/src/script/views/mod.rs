@@ -16,7 +16,7 @@
 //! - `inputs`: whether it can continue to follow its tables
 //! - `moving`: when a build of release 0.2 moves to the timeline
 //! - `origins`: whether a new build would lose rows
-//! - `owners`: whether the owner of a sink may read its input
+//! - `forbidden`: whether it must not run
 //! - `builds`: what the leader knows of each build
 
 mod backlog;
@@ -24,12 +24,12 @@ mod builds;
 mod diff;
 mod drafts;
 mod facts;
+mod forbidden;
 pub(crate) mod indexes;
 mod inputs;
 mod messages;
 mod moving;
 mod origins;
-mod owners;
 mod reconciler;
 mod seed;
 pub(crate) mod status;
@@ -91,7 +91,7 @@ impl Pipelines {
         let mut is_first = true;
         loop {
             let changed_users = self.planner.users.changed();
-            if self.wake_sinks().await.is_err() {
+            if self.wake_forbidden().await.is_err() {
                 // Statements and reconcilers report the error.
                 self.node.clock.sleep(ERROR_PAUSE).await;
                 continue;

@@ -203,7 +203,10 @@ impl Pipelines {
         };
         super::hand_over(timeline, table).await?;
         let (name, records) = (record.build_name(build), self.node.job_records());
-        let held = timeline.hold_view(&relation).await?;
+        // The state of a broken view comes from other columns than its inputs have now.
+        let is_broken =
+            self.planner.catalog.snapshot().await?.catalog.why_broken(&record).is_some();
+        let held = timeline.hold_view(&relation).await?.filter(|_| !is_broken);
         let mut checkpoint =
             held.as_ref().map(|it| Manifest::from_json(&it.checkpoint.manifest)).transpose()?;
         let request =

@@ -211,7 +211,7 @@ impl Pipelines {
         let stored = self.node.job_records().read(&record.build_name(record.build)).await.ok()?;
         stored.submission?.request.variables.contains_key(RESTORED_VARIABLE).then(|| {
             "it was restored from a backup, and its target may differ: what it wrote after that backup \
-             is not undone. To make them equal, drop the sink, empty the target and create the sink again"
+             is not undone. To make them equal, run VERIFY SINK … REPAIR, or drop the sink, empty the target and create the sink again"
                 .to_owned()
         })
     }

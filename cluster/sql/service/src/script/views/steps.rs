@@ -149,7 +149,7 @@ impl Pipelines {
         Box::pin(self.apply(&step, audience, events)).await
     }
 
-    /// Warns if a resumed sink stays stopped, or may differ from its target.
+    /// Warns if a resumed view stays stopped, or a sink may differ from its target.
     async fn warn_of_resumed(
         &self,
         name: &str,
@@ -157,13 +157,13 @@ impl Pipelines {
         events: &Events,
     ) -> Result<(), Stop> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let Some(sink) = catalog.exact_table(name).filter(|view| view.is_sink()) else {
-            return Ok(());
-        };
-        let forbidden = self.why_forbidden(sink, catalog).await?;
+        let Some(view) = catalog.exact_table(name) else { return Ok(()) };
+        let forbidden = self.why_forbidden(view, catalog).await?;
         let forbidden = forbidden.map(|why| format!("it stays stopped, because {why}"));
-        for warning in forbidden.into_iter().chain(self.warning_of_restore(record).await) {
-            send(events, Event::Warning(format!("sink '{name}': {warning}"))).await?;
+        let restored = if view.is_sink() { self.warning_of_restore(record).await } else { None };
+        for warning in forbidden.into_iter().chain(restored) {
+            send(events, Event::Warning(format!("{} '{name}': {warning}", view.kind_of_view())))
+                .await?;
         }
         Ok(())
     }
@@ -255,17 +255,15 @@ impl Pipelines {
         }
     }
 
-    /// Waits until a sink into an external catalog has published its last checkpoint. Returns `false` if
-    /// it goes out of service or has another build, and `true` at once for any other view.
+    /// Waits until a sink has published its last checkpoint. Returns `false` if it goes out of service or
+    /// has another build.
     pub(in crate::script) async fn await_publication(
         &self,
         timeline: &Timeline,
-        name: &str,
-        catalog: &Catalog,
+        sink: &TableDefinition,
         floor: Timestamp,
     ) -> Result<bool> {
-        let sink = catalog.exact_table(name).filter(|view| view.is_sink_into_catalog());
-        let Some(record) = sink.and_then(|sink| sink.materialization()) else { return Ok(true) };
+        let (name, Some(record)) = (&sink.name, sink.materialization()) else { return Ok(true) };
         let Some(build) =
             self.views.newest(&record).filter(|_| record.served == Some(record.build))
         else {
@@ -280,7 +278,9 @@ impl Pipelines {
             }
             self.node.clock.sleep(PUBLICATION_INTERVAL).await;
             let now = &self.planner.catalog.snapshot().await?.catalog;
-            if now.exact_table(name) != sink || self.is_out_of_service(name, now, floor) {
+            if now.exact_table(name).is_none_or(|own| **own != *sink)
+                || self.is_out_of_service(name, now, floor)
+            {
                 return Ok(false);
             }
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Materialization};
+use rainstorm_catalog::{Catalog, Materialization, Namespace, TableDefinition};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_jobs::JobState;
 use rainstorm_pipelines::build::State;
@@ -56,6 +56,11 @@ impl Lineage {
 
     pub(in crate::script) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the tables that its views follow.
+    pub(in crate::script) fn followed(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().flat_map(|(_, record)| &record.followed)
     }
 
     /// Returns the views that the first one depends on.
@@ -184,11 +189,10 @@ impl Pipelines {
     /// Returns a table of a source that one of these views reads and that is not kept current, with the cause.
     pub(in crate::script) fn fault_of_sources(
         &self,
-        Lineage(views): &Lineage,
+        lineage: &Lineage,
         catalog: &Catalog,
     ) -> Option<(String, SourceFault)> {
-        let mut tables = views.iter().flat_map(|(_, record)| &record.followed);
-        tables.find_map(|name| {
+        lineage.followed().find_map(|name| {
             Some((name.clone(), self.sources.fault_of(catalog.exact_table(name)?)?))
         })
     }
@@ -204,9 +208,39 @@ impl Pipelines {
     ) -> bool {
         let lineage = Lineage::of(catalog, view);
         let (fault, Lineage(views)) = (self.fault_of_sources(&lineage, catalog), lineage);
-        matches!(fault, Some((_, SourceFault::Stopped(_))))
+        matches!(fault, Some((_, SourceFault::Stopped(_) | SourceFault::Recopying(_))))
             || views.is_empty()
             || views.iter().any(|(_, record)| self.is_stuck(record, floor))
+    }
+
+    /// Returns why VERIFY cannot compare a view or a sink with its inputs now, if it cannot.
+    pub(in crate::script) async fn why_incomparable(
+        &self,
+        view: &TableDefinition,
+        catalog: &Catalog,
+        now: Timestamp,
+    ) -> Option<String> {
+        let record = view.materialization()?;
+        if self.has_old_results(&record) && !view.is_sink() {
+            return Some(
+                "it keeps the results of an earlier release until it is refreshed".to_owned(),
+            );
+        }
+        let lineage = Lineage::of(catalog, &view.name);
+        let is_healing = matches!(
+            self.fault_of_sources(&lineage, catalog),
+            Some((_, SourceFault::Recopying(_)))
+        );
+        if record.served.is_some()
+            && (is_healing || !self.is_out_of_service(&view.name, catalog, now))
+        {
+            return None;
+        }
+        Some(
+            self.staleness(&lineage, catalog.owner(Namespace::Relation, &view.name))
+                .await
+                .unwrap_or_else(|| "it is not running".to_owned()),
+        )
     }
 
     fn is_stuck(&self, record: &Materialization, floor: Timestamp) -> bool {

@@ -218,7 +218,8 @@ impl Committer {
         let mut changes = if has_key {
             let tasks = plan::tasks(&kept, &table.metadata);
             if last.commits > 0 {
-                self.warnings.extend(foreign::check_rows(table, &tasks, &last).await?);
+                let trusted = last.or_later_repair(&table.metadata);
+                self.warnings.extend(foreign::check_rows(table, &tasks, &trusted).await?);
             }
             upsert::resolve(table, &tasks, &segments, &mut self.index, names).await?
         } else {

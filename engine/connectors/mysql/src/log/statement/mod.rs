@@ -8,6 +8,7 @@ mod tests;
 
 use rainstorm_core::connector::upstream::RemoteName;
 
+use super::writes::targets;
 use crate::sql::{SqlMode, Token, Tokens, is_same_column, tokenize};
 use crate::types::ColumnType;
 
@@ -24,8 +25,8 @@ pub(super) enum Statement {
     XaStart(String),
     XaCommit(String),
     XaRollback(String),
-    /// A statement that writes rows, which the log then lacks.
-    Write,
+    /// A statement that writes rows, which the log then lacks. It has its targets if they are known.
+    Write(Option<Vec<RemoteName>>),
     DropDatabase(String),
     /// What a statement does to each table that it names.
     Define(Vec<(RemoteName, Effect)>),
@@ -83,9 +84,8 @@ impl Statement {
             "INSERT" | "REPLACE" | "UPDATE" | "DELETE" if is_administrative(tokens, database) => {
                 Self::Other
             }
-            "INSERT" | "REPLACE" | "UPDATE" | "DELETE" | "WITH" | "SELECT" | "DO" | "CALL" => {
-                Self::Write
-            }
+            "INSERT" | "REPLACE" | "UPDATE" | "DELETE" | "WITH" | "SELECT" | "DO" | "CALL"
+            | "LOAD" => Self::Write(targets(&first, tokens, database)),
             "DROP" if tokens.skip_any(&["DATABASE", "SCHEMA"]) => {
                 tokens.skip("IF EXISTS");
                 Self::DropDatabase(tokens.text().unwrap_or_default().to_owned())

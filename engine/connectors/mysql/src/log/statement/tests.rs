@@ -78,7 +78,7 @@ fn a_generated_column_is_computed_again() {
 
 #[test]
 fn only_the_servers_own_tables_may_be_written_by_statements() {
-    assert_eq!(parse("/* c */ update t set a = 1"), Statement::Write);
-    assert_eq!(parse("UPDATE mysql.x, t SET a = 1"), Statement::Write);
+    assert!(matches!(parse("/* c */ update t set a = 1"), Statement::Write(_)));
+    assert!(matches!(parse("UPDATE mysql.x, t SET a = 1"), Statement::Write(_)));
     assert_eq!(parse("INSERT INTO mysql.rds_heartbeat2(id) VALUES (1)"), Statement::Other);
 }

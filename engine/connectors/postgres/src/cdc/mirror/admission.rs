@@ -5,17 +5,20 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_core::Result;
-use rainstorm_core::connector::upstream::{Listed, RemoteName, Shape, Subscription};
+use rainstorm_core::connector::upstream::{
+    ColumnDetails, Listed, RemoteName, Selection, Shape, Subscription,
+};
+use tokio_postgres::types::Type;
 
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
-use super::stored::State;
+use super::columns::{Choices, MirroredColumn};
+use super::stored::{State, TABLE_OID};
 use super::writers::Writers;
 use super::{Source, lock};
-use crate::catalog::RemoteColumn;
 use crate::cdc::fingerprint::{Guard, Mirrored};
 use crate::cdc::published::TREE;
+use crate::connection::replication::Lsn;
 use crate::error::{of_client, permanent, transient};
-use crate::types::infer;
 
 /// The tables of schema `$1`. It returns no row if the schema does not exist.
 const TABLES: &str = "SELECT ARRAY(SELECT c.oid FROM pg_class c WHERE c.relnamespace = n.oid \
@@ -47,24 +50,14 @@ const OBSTRUCTION: &str = "SELECT coalesce(
 /// A table that can be mirrored.
 struct Admitted {
     shape: Shape,
-    /// The oid and the modifier of each column's type.
-    types: Vec<(u32, i32)>,
+    columns: Vec<MirroredColumn>,
+    /// The table, followed by those that inherit from it.
+    members: Vec<Definition>,
     estimated_rows: Option<u64>,
 }
 
-/// Returns the field of a column that is not in the key.
-pub(super) fn field(column: &RemoteColumn, kept: &Schema) -> Field {
-    let kept = kept.fields().find(&column.name).map(|(_, field)| field.data_type());
-    let data_type = match (column.delimiter.as_deref(), column.dimensions) {
-        (None, _) => infer(column.scalar_type, false, kept),
-        (Some(","), ..=1) => infer(column.scalar_type, true, kept),
-        (Some(_), _) => DataType::Utf8View,
-    };
-    Field::new(&column.name, data_type, true)
-}
-
-/// Returns the shape of a table with these columns, which are not generated, or else why it has none.
-fn shape(table: &Definition, columns: &[RemoteColumn], kept: &Schema) -> Result<Shape, String> {
+/// Returns the columns by which the log identifies the rows of a table, or else why it does not.
+fn key_of(table: &Definition, columns: &[MirroredColumn]) -> Result<Vec<usize>, String> {
     let name = &table.quoted;
     if !["r", "p"].contains(&table.kind.as_str()) {
         return Err(format!(
@@ -77,44 +70,80 @@ fn shape(table: &Definition, columns: &[RemoteColumn], kept: &Schema) -> Result<
     if columns.is_empty() {
         return Err(format!("{name} has no column that is in the log; add a column"));
     }
-    let mut fields: Vec<_> = columns.iter().map(|column| field(column, kept)).collect();
     let index = |(name, _): &(String, String)| {
-        let index = fields.iter().position(|field| field.name() == name)?;
-        let data_type = fields[index].data_type();
-        (!data_type.is_floating() && !data_type.is_nested()).then_some(index)
+        let index = columns.iter().position(|column| column.field.name() == name)?;
+        let data_type = columns[index].field.data_type();
+        let is_interval = matches!(data_type, DataType::Interval(_));
+        (!data_type.is_floating() && !data_type.is_nested() && !is_interval).then_some(index)
     };
     let key: Vec<_> = table.key.iter().map(index).collect::<Option<_>>().unwrap_or_default();
     let lack = match table.identity.as_str() {
-        "f" => None,
-        "n" => Some("REPLICA IDENTITY NOTHING"),
-        "i" if table.kind == "p" => Some("partitions and REPLICA IDENTITY USING INDEX"),
-        _ if table.key.is_empty() => Some("no primary key, or a deferrable one"),
-        _ if key.is_empty() => Some("a float, an array or a generated column in its key"),
-        _ => None,
+        "f" => return Ok(key),
+        "n" => "REPLICA IDENTITY NOTHING",
+        "i" if table.kind == "p" => "partitions and REPLICA IDENTITY USING INDEX",
+        _ if table.key.is_empty() => "no primary key, or a deferrable one",
+        _ if key.is_empty() => "a float, an array or a column that is left out in its key",
+        _ => return Ok(key),
     };
-    if let Some(lack) = lack {
-        return Err(format!("{name} has {lack}; run ALTER TABLE {name} REPLICA IDENTITY FULL"));
+    Err(format!("{name} has {lack}; run ALTER TABLE {name} REPLICA IDENTITY FULL"))
+}
+
+/// Returns the shape of a table together with those that inherit from it, or else why it has none.
+fn shape(
+    members: &[Definition],
+    columns: &[MirroredColumn],
+    selection: &Selection,
+) -> Result<Shape, String> {
+    let mut key = key_of(&members[0], columns)?;
+    let mut have_same_key = true;
+    for heir in &members[1..] {
+        have_same_key &= key_of(heir, columns).map_err(|reason| of_heir(&reason))? == key;
+    }
+    if !have_same_key {
+        if let Some(Definition { quoted: name, .. }) =
+            members.iter().find(|table| table.identity != "f")
+        {
+            let remedy =
+                format!("they have different keys; run ALTER TABLE {name} REPLICA IDENTITY FULL");
+            return Err(of_heir(&remedy));
+        }
+        key.clear();
+    }
+    let mut fields: Vec<_> = columns.iter().map(|column| column.field.clone()).collect();
+    // A key is unique only within each of the tables.
+    let needs_oid = members.len() > 1 && !key.is_empty();
+    if needs_oid {
+        key.push(fields.len());
+        fields.push(Field::new(TABLE_OID, DataType::Int64, false));
     }
     for index in &key {
-        let field = &mut fields[*index];
-        field.set_nullable(false);
-        // TIME has only milliseconds, so two keys could become equal.
-        let has_more_digits = !(0..=3).contains(&columns[*index].scalar_type.1);
-        if matches!(field.data_type(), DataType::Time32(_)) && has_more_digits {
-            field.set_data_type(DataType::Utf8View);
-        }
+        fields[*index].set_nullable(false);
     }
-    Ok(Shape { columns: Arc::new(Schema::new(fields)), key })
+    let mut shape = Shape::new(Arc::new(Schema::new(fields)), key);
+    shape.describe(TABLE_OID, ColumnDetails { is_hidden: needs_oid, ..ColumnDetails::default() });
+    for column in columns {
+        shape.describe(column.field.name(), column.details.clone());
+    }
+    for name in members[0].left_out.iter().filter(|name| !selection.excluded.contains(name)) {
+        let reason = "it is generated, and only PostgreSQL 18 or later sends a STORED column, to a source \
+            with 'types' = 'native'; compute it in a view";
+        shape.left_out.insert(name.clone(), reason.to_owned());
+    }
+    Ok(shape)
+}
+
+fn of_heir(reason: &str) -> String {
+    format!("other tables inherit from it, and {reason}")
 }
 
 /// Finds a table by its exact name, or else by that in lower case.
-async fn resolve(catalog: &Catalog, name: &RemoteName) -> Result<(u32, Definition)> {
+async fn resolve(catalog: &Catalog, name: &RemoteName) -> Result<Definition> {
     let lower = RemoteName { schema: name.schema.to_lowercase(), table: name.table.to_lowercase() };
     for candidate in [name, &lower] {
         if let Some(oid) = catalog.find(candidate).await?
             && let Some(table) = catalog.definition(oid).await?
         {
-            return Ok((oid, table));
+            return Ok(table);
         }
     }
     Err(permanent(format!("there is no table {name}; create it, or correct its name")))
@@ -125,20 +154,44 @@ impl Source {
     async fn admit(
         &self,
         catalog: &Catalog,
-        oid: u32,
-        table: &Definition,
-        kept: &Schema,
+        table: Definition,
+        choices: &Choices<'_>,
     ) -> Result<Result<Admitted, String>> {
-        let mut columns = RemoteColumn::all(catalog, oid).await?;
-        columns.retain(|column| !column.is_generated);
-        let shape = match shape(table, &columns, kept) {
+        let table = self.selected(catalog, table, choices.selection).await?;
+        let columns = match choices.columns(catalog, &table).await? {
+            Ok(columns) => columns,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        let mut members = vec![table];
+        for oid in members[0].descendants.clone() {
+            members.push(catalog.definition(oid).await?.ok_or_else(dropped)?);
+        }
+        let shape = match shape(&members, &columns, choices.selection) {
             Ok(shape) => shape,
             Err(reason) => return Ok(Err(reason)),
         };
-        let (is_own, is_keyed) = (self.publication.is_own, !shape.key.is_empty());
+        let mut estimated_rows = None;
+        for (index, member) in members.iter().enumerate() {
+            match self.estimate(catalog, member, !shape.key.is_empty()).await? {
+                Ok(None) => {}
+                Ok(Some(rows)) => *estimated_rows.get_or_insert(0) += rows,
+                Err(reason) => return Ok(Err(if index == 0 { reason } else { of_heir(&reason) })),
+            }
+        }
+        Ok(Ok(Admitted { shape, columns, members, estimated_rows }))
+    }
+
+    /// Returns the server's estimate of a table's rows, or else why the table cannot be published and read.
+    async fn estimate(
+        &self,
+        catalog: &Catalog,
+        table: &Definition,
+        is_keyed: bool,
+    ) -> Result<Result<Option<u64>, String>> {
+        let (oid, is_own) = (table.oid, self.publication.is_own);
         let statement = format!("{TREE} {OBSTRUCTION}");
         let row = catalog.query_opt(&statement, &[&oid, &is_own, &is_keyed, &table.quoted]).await;
-        let row = row.map_err(of_client)?.ok_or_else(|| transient("a table has been dropped"))?;
+        let row = row.map_err(of_client)?.ok_or_else(dropped)?;
         let reason = match row.get::<_, Option<String>>(0) {
             None if is_own => {
                 let harm = catalog.query_opt(&catalog.statements.harm, &[&oid]).await;
@@ -147,20 +200,18 @@ impl Source {
             None => self.publication.lack(catalog, oid, &table.quoted).await?,
             reason => reason,
         };
-        let types = columns.iter().map(|column| column.type_id).collect();
-        let estimated_rows = row.get::<_, Option<f64>>(1).map(|rows| rows as u64);
-        Ok(reason.map_or(Ok(Admitted { shape, types, estimated_rows }), Err))
+        Ok(reason.map_or(Ok(row.get::<_, Option<f64>>(1).map(|rows| rows as u64)), Err))
     }
 
     /// Describes these tables, or else all of the default schema.
     pub(super) async fn list(
         &self,
         catalog: &Catalog,
-        names: Option<&[RemoteName]>,
+        names: Option<&[(RemoteName, Selection)]>,
     ) -> Result<Vec<Listed>> {
-        let mut tables = Vec::new();
-        for name in names.unwrap_or_default() {
-            tables.push(resolve(catalog, name).await?);
+        let (mut tables, everything) = (Vec::new(), Selection::default());
+        for (name, selection) in names.unwrap_or_default() {
+            tables.push((resolve(catalog, name).await?, selection));
         }
         if names.is_none() {
             let schema = &self.schema;
@@ -168,13 +219,16 @@ impl Source {
             let missing =
                 || permanent(format!("there is no schema {schema}; correct 'schema-name'"));
             for oid in row.ok_or_else(missing)?.get::<_, Vec<u32>>(0) {
-                tables.extend(catalog.definition(oid).await?.map(|table| (oid, table)));
+                tables.extend(catalog.definition(oid).await?.map(|table| (table, &everything)));
             }
         }
         let mut listed = Vec::new();
-        for (oid, table) in tables {
-            let admitted = self.admit(catalog, oid, &table, &Schema::empty()).await?;
-            listed.push(Listed { name: table.name, shape: admitted.map(|it| it.shape) });
+        for (table, selection) in tables {
+            let (name, columns) = (table.name.clone(), table.columns.clone());
+            let choices =
+                Choices { is_native: self.has_native_types, selection, kept: &Schema::empty() };
+            let admitted = self.admit(catalog, table, &choices).await?;
+            listed.push(Listed { name, shape: admitted.map(|admitted| admitted.shape), columns });
         }
         Ok(listed)
     }
@@ -184,69 +238,110 @@ impl Source {
         &self,
         catalog: &Catalog,
         name: &RemoteName,
-        kept: &Schema,
+        choices: &Choices<'_>,
     ) -> Result<Subscription> {
-        let (oid, table) = resolve(catalog, name).await?;
-        self.admit(catalog, oid, &table, kept).await?.map_err(permanent)?;
-        lock(&self.subscribed).insert((table.name.clone(), oid));
-        let is_added = self.publication.add(catalog, oid, &table.quoted).await?;
-        // The log lacks what these have written before the table was published.
-        Writers::OfTable(oid).wait(&self.server, catalog).await?;
+        let table = resolve(catalog, name).await?;
+        let Admitted { members, .. } =
+            self.admit(catalog, table, choices).await?.map_err(permanent)?;
+        let (name, mut added) = (&members[0].name, Vec::new());
+        let oids: Vec<_> = members.iter().map(|table| table.oid).collect();
+        // Another table may have had the name.
+        self.unpublish(catalog, name, &oids).await?;
+        for table in &members {
+            lock(&self.subscribed).insert((name.clone(), table.oid));
+            added.extend(
+                self.publication.add(catalog, table.oid, &table.quoted).await?.then_some(table.oid),
+            );
+            // The log lacks what these have written before the table was published.
+            Writers::OfTable(table.oid).wait(&self.server, catalog).await?;
+        }
         self.publication.clear_caches(catalog).await?;
         catalog.run(BEGIN_SNAPSHOT).await?;
-        let described = self.describe(catalog, oid, &table.name, kept).await;
+        let described = self.describe(catalog, &oids, name, choices).await;
         catalog.run("ROLLBACK").await?;
-        if described.is_err() && is_added {
+        for oid in added.into_iter().filter(|_| described.is_err()) {
             self.publication.remove(catalog, oid).await?;
         }
         let subscription = described?;
-        // Every copy must see the transactions that the log will skip.
-        Writers::Committing(oid).wait(&self.server, catalog).await?;
+        for oid in oids {
+            // Every copy must see the transactions that the log will skip.
+            Writers::Committing(oid).wait(&self.server, catalog).await?;
+        }
         Ok(subscription)
     }
 
-    /// Returns the subscription to a published table, as the current snapshot has it.
+    /// Returns the subscription to a published table and its heirs, as the current snapshot has them.
     async fn describe(
         &self,
         catalog: &Catalog,
-        oid: u32,
+        oids: &[u32],
         name: &RemoteName,
-        kept: &Schema,
+        choices: &Choices<'_>,
     ) -> Result<Subscription> {
-        let changed = || transient(format!("{name} was replaced while it was published"));
-        let table = catalog.definition(oid).await?.filter(|table| table.name == *name);
-        let table = table.ok_or_else(changed)?;
+        let is_same = |table: &Definition| table.name == *name && table.descendants == oids[1..];
+        let table = catalog.definition(oids[0]).await?.filter(is_same);
+        let table = table
+            .ok_or_else(|| transient(format!("{name} was replaced while it was published")))?;
         // A transaction that had other columns was committed before the snapshot.
         let (from, _) = catalog.log_ends().await?;
-        let Admitted { shape, types, estimated_rows } =
-            self.admit(catalog, oid, &table, kept).await?.map_err(permanent)?;
+        let admitted = self.admit(catalog, table, choices).await?.map_err(permanent)?;
+        let mut state = self.state_of(catalog, &admitted.members[0], &admitted, from).await?;
+        for heir in &admitted.members[1..] {
+            state.heirs.push(self.state_of(catalog, heir, &admitted, from).await?);
+        }
+        Ok(Subscription {
+            name: name.clone(),
+            shape: admitted.shape,
+            selection: choices.selection.clone(),
+            estimated_rows: admitted.estimated_rows,
+            ignores_new_columns: false,
+            state: state.encode(),
+        })
+    }
+
+    async fn state_of(
+        &self,
+        catalog: &Catalog,
+        table: &Definition,
+        admitted: &Admitted,
+        from: Lsn,
+    ) -> Result<State> {
+        let (oid, Admitted { shape, columns, .. }) = (table.oid, admitted);
         let mirrored = Mirrored {
             oid,
             name: &table.quoted,
             kind: &table.kind,
-            shape: &shape,
+            shape,
             publication: &self.publication.name,
             has_own_publication: self.publication.is_own,
             accepted: None,
         };
         let mut guard = Guard::of_mirrored(&self.server, catalog, &catalog.statements, &mirrored);
         guard.check(from).await?;
-        let state = State {
+        let mut types: Vec<_> = columns.iter().map(|column| column.remote.type_id).collect();
+        types.resize(shape.columns.fields().len(), (Type::OID.oid(), -1));
+        let form = |column: &MirroredColumn| Some((column.field.name().clone(), column.form?));
+        Ok(State {
             oid,
-            name: table.quoted,
-            kind: table.kind,
-            identity: table.identity,
+            name: table.quoted.clone(),
+            kind: table.kind.clone(),
+            identity: table.identity.clone(),
             constraint: table.constraint,
             from: from.0,
             is_followed: false,
             types,
-            generated: table.generated,
+            forms: columns.iter().filter_map(form).collect(),
+            left_out: table.left_out.clone(),
             added: BTreeMap::new(),
             last_number: Some(table.last_number),
             digest: catalog.digests(&[oid], &self.publication).await?.remove(&oid),
-            fingerprint: guard.accepted().get(&oid).cloned().ok_or_else(changed)?,
-        };
-        let (name, state) = (table.name, state.encode());
-        Ok(Subscription { name, shape, estimated_rows, ignores_new_columns: false, state })
+            fingerprint: guard.accepted().get(&oid).cloned().ok_or_else(dropped)?,
+            descendants: table.descendants.clone(),
+            heirs: Vec::new(),
+        })
     }
+}
+
+fn dropped() -> rainstorm_core::Error {
+    transient("a table has been dropped")
 }

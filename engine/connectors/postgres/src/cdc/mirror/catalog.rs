@@ -8,7 +8,7 @@ use serde::Deserialize;
 use tokio_postgres::Statement;
 
 use super::publication::Publication;
-use super::stored::State;
+use super::stored::{State, TABLE_OID};
 use super::writers::POLL_INTERVAL;
 use crate::cdc::changes::incompatible;
 use crate::cdc::fingerprint::{Guard, Mirrored, Statements};
@@ -25,13 +25,18 @@ const OID: &str = "SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c
     WHERE n.nspname = $1::text AND c.relname = $2::text";
 const LOG_ENDS: &str = "SELECT pg_current_wal_insert_lsn()::text, pg_current_wal_flush_lsn()::text";
 const DEFINITION: &str = "SELECT json_build_object(
-    'name', json_build_object('schema', n.nspname, 'table', c.relname),
+    'oid', c.oid::int8, 'name', json_build_object('schema', n.nspname, 'table', c.relname),
     'quoted', format('%I.%I', n.nspname, c.relname), 'kind', c.relkind, 'identity', c.relreplident,
     'is_partition', c.relispartition, 'last_number', c.relnatts,
     'columns', ARRAY(SELECT attname FROM pg_attribute
-        WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
-    'generated', ARRAY(SELECT attname FROM pg_attribute
+        WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
+    'generated', ARRAY(SELECT json_build_array(attname, attgenerated = 's') FROM pg_attribute
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated <> ''),
+    'descendants', ARRAY(WITH RECURSIVE heirs (oid) AS (
+            SELECT inhrelid FROM pg_inherits WHERE inhparent = c.oid AND c.relkind = 'r'
+            UNION SELECT i.inhrelid FROM heirs h JOIN pg_inherits i ON i.inhparent = h.oid)
+        SELECT h.oid::int8 FROM heirs h JOIN pg_class r ON r.oid = h.oid
+        WHERE r.relpersistence <> 't' ORDER BY 1),
     'key', ARRAY(SELECT json_build_array(a.attname, format_type(a.atttypid, a.atttypmod))
         FROM pg_index i, unnest(i.indkey::int2[]) WITH ORDINALITY k (number, place), pg_attribute a
         WHERE i.indrelid = c.oid AND i.indimmediate AND i.indisvalid AND k.place <= i.indnkeyatts
@@ -64,6 +69,7 @@ fn digest_statement(version: i32) -> String {
                     ON e.enumtypid IN (t.oid, t.typelem, t.typbasetype) WHERE t.oid = a.atttypid) END)
                 FROM pg_attribute a WHERE a.attrelid = p.oid AND a.attnum > 0),
             (SELECT sum(i.xmin::text::int8) FROM pg_index i WHERE i.indrelid = p.oid),
+            (SELECT sum(h.inhrelid::int8) FROM pg_inherits h WHERE h.inhparent = p.oid),
             (SELECT version FROM publication),
             (SELECT r.oid FROM pg_publication_rel r
                 WHERE r.prrelid = p.oid AND r.prpubid = (SELECT oid FROM publication))
@@ -77,6 +83,7 @@ pub(super) type Digests = BTreeMap<u32, i64>;
 /// What a subscription relies on, and a fingerprint lacks.
 #[derive(Debug, Deserialize)]
 pub(super) struct Definition {
+    pub(super) oid: u32,
     pub(super) name: RemoteName,
     /// The name with its schema, quoted where SQL needs that.
     pub(super) quoted: String,
@@ -87,9 +94,14 @@ pub(super) struct Definition {
     pub(super) is_partition: bool,
     /// The highest column number, which may be that of a dropped column.
     pub(super) last_number: i16,
-    /// The columns that are not generated.
-    columns: Vec<String>,
-    pub(super) generated: Vec<String>,
+    /// Its columns, apart from those that are left out.
+    pub(super) columns: Vec<String>,
+    #[serde(default)]
+    pub(super) left_out: Vec<String>,
+    /// The generated columns, each with whether it is stored.
+    pub(super) generated: Vec<(String, bool)>,
+    /// The oids of the tables that inherit from it at any level, in ascending order.
+    pub(super) descendants: Vec<u32>,
     /// The name and the type of each column of the index that identifies rows, in its order.
     pub(super) key: Vec<(String, String)>,
     /// The oid of the primary key.
@@ -104,6 +116,7 @@ impl Definition {
     /// Fails unless rows are still identified as a subscription expects.
     pub(super) fn check(&self, state: &State, shape: &Shape) -> Result<()> {
         let key = shape.key.iter().map(|index| shape.columns.field(*index).name());
+        let key = key.filter(|name| *name != TABLE_OID);
         // With FULL, the log does not show that the table had no key for a while.
         let has_same_key = key.eq(self.key.iter().map(|(name, _)| name))
             && (self.identity != "f" || self.constraint == state.constraint);
@@ -113,6 +126,8 @@ impl Definition {
             "it has another REPLICA IDENTITY"
         } else if !shape.key.is_empty() && !has_same_key {
             "it has another key"
+        } else if self.descendants != state.descendants {
+            "other tables inherit from it"
         } else {
             return Ok(());
         };

@@ -14,14 +14,14 @@ use tokio_postgres::CopyOutStream;
 use super::Source;
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
 use super::rows::{decode_key, encode_key};
-use super::stored::State;
+use super::stored::{State, TABLE_OID};
 use crate::cdc::changes::incompatible;
 use crate::cdc::publication::of_change;
 use crate::connection::fields::malformed;
 use crate::connection::replication::Lsn;
 use crate::copy::Splitter;
 use crate::error::{Context, of_client, permanent, transient};
-use crate::types::RowDecoder;
+use crate::types::MirrorDecoder;
 
 /// Returns the snapshot, and passes the values `$1` of a key to COPY, which takes no parameters.
 const SNAPSHOT: &str = "SELECT txid_current_snapshot()::text, \
@@ -93,10 +93,14 @@ async fn check(
     catalog.guard(&source.server, &source.publication, state, shape).check_catalog().await?;
     let table = catalog.definition(state.oid).await?;
     let table = table.ok_or_else(|| incompatible(&state.name, "it has been dropped"))?;
+    let mut table = source.selected(catalog, table, &subscription.selection).await?;
     table.check(state, shape)?;
     // These rows may have other values in a new column than the log will announce for earlier rows.
     if table.has_columns_beyond(shape) && !subscription.ignores_new_columns {
         return Err(transient(format!("{} has a new column", state.name)));
+    }
+    if !state.heirs.is_empty() {
+        table.key.push((TABLE_OID.to_owned(), "oid".to_owned()));
     }
     Ok(table)
 }
@@ -108,7 +112,8 @@ pub(super) async fn begin(
 ) -> Result<Copy> {
     let (state, shape) = (State::decode(&subscription.state)?, &subscription.shape);
     let (name, catalog) = (&state.name, source.catalog().await?);
-    let from = if state.kind == "p" { name.clone() } else { format!("ONLY {name}") };
+    let is_whole = state.kind == "p" || !state.heirs.is_empty();
+    let from = if is_whole { name.clone() } else { format!("ONLY {name}") };
     // A table that is truncated or rewritten after a snapshot looks empty in it, so the lock comes
     // first. Row security would hide rows whose changes are in the log.
     let lock = format!(
@@ -134,7 +139,7 @@ pub(super) async fn begin(
     let lines = catalog.copy_out(&statement(&from, shape, &table.key, &range)).await;
     let reader = Reader {
         lines: Some(Box::pin(lines.map_err(of_client).during(format_args!("copy {name}"))?)),
-        decoder: RowDecoder::inferred(&shape.columns, name),
+        decoder: MirrorDecoder::new(shape, &state.forms, name),
         shape: shape.clone(),
         source: Arc::clone(source),
         catalog,
@@ -151,7 +156,7 @@ pub(super) async fn begin(
 struct Reader {
     /// Its lines, until they have ended.
     lines: Option<Pin<Box<CopyOutStream>>>,
-    decoder: RowDecoder,
+    decoder: MirrorDecoder,
     shape: Shape,
     source: Arc<Source>,
     catalog: Catalog,
@@ -165,7 +170,7 @@ impl Reader {
         while let Some(lines) = self.lines.as_mut().filter(|_| !self.decoder.is_full()) {
             if let Some(text) = lines.try_next().await.map_err(of_client)? {
                 let line = splitter.split(&text);
-                self.decoder.push(true, |column| line.get(column))?;
+                self.decoder.push(|column| line.get(column))?;
                 last = Some(text);
             } else {
                 self.lines = None;
@@ -180,8 +185,10 @@ impl Reader {
         };
         let (line, key) = (splitter.split(&last), &self.shape.key);
         let last_key = (!key.is_empty()).then(|| encode_key(key, |column| line.get(column)));
-        let rows = RecordBatch::try_new(Arc::clone(&self.shape.columns), self.decoder.finish()?);
-        Ok(Some((CopiedRows { rows: rows.map_err(permanent)?, last_key }, self)))
+        let (columns, misfits) = self.decoder.finish()?;
+        let rows =
+            RecordBatch::try_new(Arc::clone(&self.shape.columns), columns).map_err(permanent)?;
+        Ok(Some((CopiedRows { rows, last_key, misfits }, self)))
     }
 }
 

@@ -49,6 +49,8 @@ const MERGED_HISTORY: &str = "a table was truncated while its source was behind;
     the source's tables get the transactions up to that truncation as one change";
 
 type Events = Vec<LogEvent>;
+/// A table with the index of its subscription, that subscription, and its own state.
+type Member = ((usize, Subscription), State);
 
 /// Checks the server and the slot, and starts to read.
 pub(super) async fn follow(
@@ -58,10 +60,13 @@ pub(super) async fn follow(
     has_history: HasHistory,
 ) -> Result<Box<dyn Log>> {
     let (server, mut tables) = (&source.server, Vec::new());
-    for subscription in subscriptions {
-        let state = State::decode(&subscription.state)?;
-        lock(&source.subscribed).insert((subscription.name.clone(), state.oid));
-        tables.push((subscription, state));
+    for (index, mut subscription) in subscriptions.into_iter().enumerate() {
+        for state in State::decode(&subscription.state)?.into_members() {
+            lock(&source.subscribed).insert((subscription.name.clone(), state.oid));
+            tables.push(((index, subscription.clone()), state));
+            // An heir may have columns of its own.
+            subscription.ignores_new_columns = true;
+        }
     }
     let (checks, watches, mut replication) = tokio::try_join!(
         Box::pin(Catalog::connect(server)),
@@ -174,11 +179,7 @@ struct Session {
 
 impl Session {
     /// Reads until a revision or an error.
-    async fn run(
-        &self,
-        replication: Replication,
-        tables: Vec<(Subscription, State)>,
-    ) -> Result<()> {
+    async fn run(&self, replication: Replication, tables: Vec<Member>) -> Result<()> {
         let Replication { mut incoming, outgoing } = replication;
         let mut followed = Followed::new(self, tables);
         let oids: Vec<_> = followed.indices.keys().copied().collect();
@@ -313,7 +314,7 @@ impl Session {
             if turn == Some(index) || table.needs_check(digests.get(&table.state.oid)) {
                 let checked = Box::pin(table.check(read)).await;
                 if let Some(revision) = checked.or_else(|error| of_error(error).map(Some))? {
-                    followed.revision = Some((index, revision));
+                    followed.revision = Some((table.index, revision));
                     break;
                 }
             }
@@ -337,7 +338,7 @@ fn of_error(error: Error) -> Result<Revision> {
 /// The subscriptions, and what the log has had for them.
 struct Followed<'a> {
     tables: Vec<Table<'a>>,
-    /// The subscriptions to each table, by oid.
+    /// The indices in `tables`, by oid.
     indices: BTreeMap<u32, Vec<usize>>,
     /// The last transaction that had a change, with its id as a text.
     transaction: (u32, TransactionId),
@@ -351,12 +352,20 @@ struct Followed<'a> {
 }
 
 impl<'a> Followed<'a> {
-    fn new(session: &'a Session, subscriptions: Vec<(Subscription, State)>) -> Self {
+    fn new(session: &'a Session, subscriptions: Vec<Member>) -> Self {
         let (mut tables, mut indices) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for (subscription, state) in subscriptions {
             indices.entry(state.oid).or_default().push(tables.len());
             let start = session.replay.end;
             tables.push(Table::new(&session.source, &session.checks, subscription, state, start));
+        }
+        for members in tables
+            .chunk_by_mut(|one, other| one.index == other.index)
+            .filter(|members| members.len() > 1)
+        {
+            for table in members {
+                table.has_relatives = true;
+            }
         }
         let (transaction, changed) = ((0, "0".into()), BTreeSet::new());
         Self { tables, indices, transaction, changed, events: Vec::new(), revision: None, beats: 0 }
@@ -375,16 +384,16 @@ impl<'a> Followed<'a> {
         &mut self,
         oid: u32,
         transaction: Begin,
-        action: impl Fn(usize, &mut Table<'a>, &mut Events) -> Result<()>,
+        action: impl Fn(&mut Table<'a>, &mut Events) -> Result<()>,
     ) -> Result<bool> {
         let mut is_read = false;
         for index in self.indices.get(&oid).into_iter().flatten() {
             let table = &mut self.tables[*index];
             if table.reads(transaction.lsn) && self.revision.is_none() {
                 is_read = true;
-                self.changed.insert(*index);
-                if let Err(error) = action(*index, table, &mut self.events) {
-                    self.revision = Some((*index, of_error(error)?));
+                self.changed.insert(table.index);
+                if let Err(error) = action(table, &mut self.events) {
+                    self.revision = Some((table.index, of_error(error)?));
                 }
             }
         }
@@ -394,17 +403,25 @@ impl<'a> Followed<'a> {
     /// Returns the collected changes, and the end that follows them.
     fn end(&mut self, position: String) -> Result<Events> {
         let (mut events, mut states) = (Vec::new(), Vec::new());
-        for (index, table) in self.tables.iter_mut().enumerate() {
-            flush(index, table, &mut events)?;
-            states.extend(table.take_state().map(|state| (index, state)));
+        for members in self.tables.chunk_by_mut(|one, other| one.index == other.index) {
+            let mut has_new_state = false;
+            for table in &mut *members {
+                flush(table, &mut events)?;
+                has_new_state |= table.take_news();
+            }
+            if has_new_state {
+                let heirs = members[1..].iter().map(|heir| heir.state.clone()).collect();
+                states
+                    .push((members[0].index, State { heirs, ..members[0].state.clone() }.encode()));
+            }
         }
         events.push(LogEvent::End { position, states });
         Ok(events)
     }
 }
 
-fn flush(index: usize, table: &mut Table<'_>, events: &mut Events) -> Result<()> {
-    events.extend(table.rows.take()?.map(|changes| LogEvent::Changes(index, changes)));
+fn flush(table: &mut Table<'_>, events: &mut Events) -> Result<()> {
+    events.extend(table.rows.take()?.map(|changes| LogEvent::Changes(table.index, changes)));
     Ok(())
 }
 
@@ -427,12 +444,12 @@ impl Tables for Followed<'_> {
     }
 
     fn describe_partition(&mut self, root: u32, part: Relation, transaction: Begin) -> Result<()> {
-        self.each(root, transaction, |_, table, _| {
+        self.each(root, transaction, |table, _| {
             table.guard.describe_partition(root, part.clone())
         })?;
         // The server sends each change only once, for the root.
         if part.oid != root {
-            self.each(part.oid, transaction, |_, table, _| {
+            self.each(part.oid, transaction, |table, _| {
                 Err(incompatible(&table.state.name, "it has become a partition"))
             })?;
         }
@@ -441,9 +458,9 @@ impl Tables for Followed<'_> {
 
     fn change(&mut self, oid: u32, change: Change<'_>, transaction: Begin) -> Result<bool> {
         let id = self.id(transaction);
-        self.each(oid, transaction, |index, table, events| {
+        self.each(oid, transaction, |table, events| {
             table.change(change, transaction, &id)?;
-            if table.rows.is_full() { flush(index, table, events) } else { Ok(()) }
+            if table.rows.is_full() { flush(table, events) } else { Ok(()) }
         })
     }
 
@@ -453,9 +470,15 @@ impl Tables for Followed<'_> {
             self.tables[*index].guard.truncate(oid, transaction.id);
         }
         let id = self.id(transaction);
-        self.each(oid, transaction, |index, table, events| {
-            flush(index, table, events)?;
-            events.push(LogEvent::Truncation(index, Arc::clone(&id)));
+        self.each(oid, transaction, |table, events| {
+            if table.has_relatives {
+                return Err(incompatible(
+                    &table.state.name,
+                    "it has been truncated, and shares its rows by inheritance",
+                ));
+            }
+            flush(table, events)?;
+            events.push(LogEvent::Truncation(table.index, Arc::clone(&id)));
             Ok(())
         })
     }

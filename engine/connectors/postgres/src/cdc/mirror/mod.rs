@@ -1,12 +1,13 @@
 //! The database of a shared source.
 //!
 //! A source has one slot and one `publication`. The `catalog` describes a table, `admission` decides
-//! whether it can be mirrored, and a subscription waits for its earlier `writers`. The leader then reads
+//! whether it can be mirrored and with which `columns`, and a subscription waits for its earlier `writers`. The leader then reads
 //! a `copy` of it, and the `log`. There each `table` turns changes into `rows`, and watches its own
 //! definition. Positions and the states of subscriptions are `stored`.
 
 mod admission;
 mod catalog;
+mod columns;
 mod copy;
 mod log;
 mod publication;
@@ -23,13 +24,15 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{
-    Copy, HasHistory, KeyRange, Listed, Log, RemoteName, Subscription, Upstream,
+    Copy, HasHistory, KeyRange, Listed, Log, RemoteName, Retention, Selection, Subscription, TYPES,
+    Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionError, OptionResult, Options};
 use rainstorm_core::time::Instant;
 
-use self::catalog::Catalog;
+use self::catalog::{Catalog, Definition};
+use self::columns::Choices;
 use self::publication::Publication;
 pub(super) use self::publication::drop_publication;
 use self::stored::{SourcePosition, State};
@@ -42,10 +45,14 @@ use super::slot::{NewSlot, Slot, check_capacity, drop_invalidated, identify, lea
 use crate::Values;
 use crate::connection::Server;
 use crate::connection::replication::{Lsn, Replication};
-use crate::error::permanent;
+use crate::error::{of_client, permanent};
 
 /// How long a connection is kept after a call, as for the next range of a copy.
 const IDLE_TIME: Duration = Duration::from_secs(5);
+/// The size of the log that slot `$1` keeps, and the setting that bounds it.
+const RETENTION: &str = "SELECT (SELECT greatest(pg_current_wal_lsn() - restart_lsn, 0)::int8 \
+    FROM pg_replication_slots WHERE slot_name::text = $1 AND restart_lsn IS NOT NULL), \
+    current_setting('max_slot_wal_keep_size')";
 
 /// The database of one shared source.
 #[derive(Debug)]
@@ -58,6 +65,7 @@ struct Source {
     server_options: Values,
     schema: String,
     slot: String,
+    has_native_types: bool,
     publication: Publication,
     /// The connections that no call uses, each with the time of its last use.
     idle: Mutex<Vec<(Catalog, Instant)>>,
@@ -94,7 +102,10 @@ impl Mirror {
         }
         let is_policy = |key: &&String| *key == "on-error" || key.starts_with("dead-letter.");
         if let Some(key) = values.keys().find(is_policy) {
-            return refuse(key, "which stops a table instead of leaving out a row; remove it");
+            return refuse(
+                key,
+                "but each of its tables takes 'on-error', as in FOR TABLES (t WITH (...))",
+            );
         }
         let (generated, named) = (format!("{SOURCE_PREFIX}{id}"), parsed.string(&PUBLICATION));
         Ok(Self(Arc::new(Source {
@@ -106,6 +117,7 @@ impl Mirror {
                 is_own: named.is_none(),
             },
             slot: options::slot(&parsed)?.unwrap_or(generated),
+            has_native_types: parsed.choice(&TYPES)? == Some("native"),
             idle: Mutex::default(),
             subscribed: Mutex::default(),
         })))
@@ -134,6 +146,40 @@ impl Source {
         lock(&self.idle).retain(|(_, used)| now.since(*used) < IDLE_TIME);
     }
 
+    /// Leaves out the columns of a table that the user has excluded, or that the log lacks.
+    async fn selected(
+        &self,
+        catalog: &Catalog,
+        mut table: Definition,
+        selection: &Selection,
+    ) -> Result<Definition> {
+        let has_stored = self.has_native_types
+            && !table.generated.is_empty()
+            && self.publication.sends_generated(catalog).await?;
+        let is_left_out = |name: &mut String| {
+            let mut unsent =
+                table.generated.iter().filter(|(_, is_stored)| !(*is_stored && has_stored));
+            selection.excluded.contains(name) || unsent.any(|(generated, _)| generated == name)
+        };
+        table.left_out = table.columns.extract_if(.., is_left_out).collect();
+        Ok(table)
+    }
+
+    /// Unpublishes the tables that have been subscribed to under a name, apart from those that are `kept`,
+    /// and those that another subscription has.
+    async fn unpublish(&self, catalog: &Catalog, name: &RemoteName, kept: &[u32]) -> Result<()> {
+        let (own, others): (Vec<_>, Vec<_>) =
+            lock(&self.subscribed).iter().cloned().partition(|(known, _)| known == name);
+        let current = catalog.find(name).await?;
+        for oid in own.iter().map(|(_, oid)| *oid).chain(current) {
+            if !kept.contains(&oid) && !others.iter().any(|(_, other)| *other == oid) {
+                self.publication.remove(catalog, oid).await?;
+            }
+        }
+        lock(&self.subscribed).retain(|(known, oid)| known != name || kept.contains(oid));
+        Ok(())
+    }
+
     /// Returns a position after which the log of an existing slot has no change that is older than
     /// the publication. The server could not decode such a change.
     async fn end_of_earlier_transactions(&self, catalog: &Catalog) -> Result<Lsn> {
@@ -150,7 +196,7 @@ impl Upstream for Mirror {
         self.0.schema.clone()
     }
 
-    async fn list(&self, names: Option<&[RemoteName]>) -> Result<Vec<Listed>> {
+    async fn list(&self, names: Option<&[(RemoteName, Selection)]>) -> Result<Vec<Listed>> {
         let (source, catalog) = (&self.0, self.0.catalog().await?);
         if Slot::find(&catalog, &source.slot).await?.is_none() {
             Replication::connect(&source.server).await?;
@@ -203,33 +249,68 @@ impl Upstream for Mirror {
         Ok(SourcePosition { slot: slot.clone(), system, lsn: lsn.0, witness }.encode())
     }
 
-    async fn subscribe(&self, name: &RemoteName, kept: &SchemaRef) -> Result<Subscription> {
+    async fn subscribe(
+        &self,
+        name: &RemoteName,
+        selection: &Selection,
+        kept: &SchemaRef,
+    ) -> Result<Subscription> {
         let catalog = self.0.catalog().await?;
-        let subscription = Box::pin(self.0.subscribe(&catalog, name, kept)).await?;
+        let choices = Choices { is_native: self.0.has_native_types, selection, kept };
+        let subscription = Box::pin(self.0.subscribe(&catalog, name, &choices)).await?;
         self.0.keep(catalog);
         Ok(subscription)
     }
 
     async fn unsubscribe(&self, name: &RemoteName) -> Result<()> {
-        let (source, catalog) = (&self.0, self.0.catalog().await?);
-        let (own, others): (Vec<_>, Vec<_>) =
-            lock(&source.subscribed).iter().cloned().partition(|(known, _)| known == name);
-        let current = catalog.find(name).await?;
-        for oid in own.iter().map(|(_, oid)| *oid).chain(current) {
-            if !others.iter().any(|(_, other)| *other == oid) {
-                source.publication.remove(&catalog, oid).await?;
-            }
-        }
-        lock(&source.subscribed).retain(|(known, _)| known != name);
-        source.keep(catalog);
+        let catalog = self.0.catalog().await?;
+        self.0.unpublish(&catalog, name, &[]).await?;
+        self.0.keep(catalog);
         Ok(())
     }
 
     async fn await_visibility(&self, subscription: &Subscription) -> Result<()> {
         let (state, catalog) = (State::decode(&subscription.state)?, self.0.catalog().await?);
-        Writers::Committing(state.oid).wait(&self.0.server, &catalog).await?;
+        for member in state.into_members() {
+            Writers::Committing(member.oid).wait(&self.0.server, &catalog).await?;
+        }
         self.0.keep(catalog);
         Ok(())
+    }
+
+    async fn end_of_log(&self) -> Result<String> {
+        let catalog = self.0.catalog().await?;
+        let (end, flushed) = catalog.log_ends().await?;
+        // A commit may be asynchronous.
+        if flushed < end {
+            catalog.request_flush().await?;
+        }
+        self.0.keep(catalog);
+        Ok(end.to_string())
+    }
+
+    async fn are_checked(&self, subscriptions: &[Subscription]) -> Result<bool> {
+        let mut members = Vec::new();
+        for subscription in subscriptions {
+            members.extend(State::decode(&subscription.state)?.into_members());
+        }
+        let oids: Vec<_> = members.iter().map(|member| member.oid).collect();
+        let catalog = self.0.catalog().await?;
+        let digests = catalog.digests(&oids, &self.0.publication).await?;
+        self.0.keep(catalog);
+        Ok(members.iter().all(|member| {
+            member.digest.is_some() && member.digest.as_ref() == digests.get(&member.oid)
+        }))
+    }
+
+    async fn retention(&self) -> Result<Option<Retention>> {
+        let connection = self.0.server.connect().await?;
+        let row = connection.query_one(RETENTION, &[&self.0.slot]).await.map_err(of_client)?;
+        let limit = match row.get(1) {
+            "-1" => "none: max_slot_wal_keep_size = -1".to_owned(),
+            size => format!("max_slot_wal_keep_size = {size}"),
+        };
+        Ok(Some(Retention { bytes: row.get::<_, Option<i64>>(0).map(i64::cast_unsigned), limit }))
     }
 
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {

@@ -5,7 +5,7 @@ use rainstorm_core::Result;
 
 use super::catalog::Catalog;
 use crate::cdc::publication::{
-    BEGIN, SOURCE_COMMENT, incomplete, is_complete, of_change, settings,
+    BEGIN, GENERATED_COLUMNS_VERSION, SOURCE_COMMENT, incomplete, is_complete, of_change, settings,
 };
 use crate::connection::{Connection, Server};
 use crate::error::{Context, of_client, permanent};
@@ -18,6 +18,8 @@ const MAY_CREATE: &str = "SELECT has_database_privilege(current_database(), 'CRE
 const ENTRY: &str = "SELECT r.prrelid::regclass::text, to_jsonb(r) ->> 'prattrs' IS NOT NULL \
     FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid \
     WHERE p.pubname = $1::text AND r.prrelid = $2";
+const SENDS_GENERATED: &str = "SELECT to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 's' \
+    FROM pg_publication p WHERE pubname = $1::text";
 
 pub(super) struct Publication {
     pub(super) name: String,
@@ -93,6 +95,15 @@ impl Publication {
     /// Returns whether it records that the source has created this slot.
     pub(super) async fn records_slot(&self, catalog: &Catalog, slot: &str) -> Result<bool> {
         Ok(self.comment(catalog).await? == Some(format!("{SOURCE_COMMENT}{slot}")))
+    }
+
+    /// Returns whether the log has the stored generated columns.
+    pub(super) async fn sends_generated(&self, catalog: &Catalog) -> Result<bool> {
+        if self.is_own && catalog.version < GENERATED_COLUMNS_VERSION {
+            return Ok(false);
+        }
+        let row = catalog.query_opt(SENDS_GENERATED, &[&self.name]).await.map_err(of_client)?;
+        Ok(row.map_or(self.is_own, |row| row.get(0)))
     }
 
     /// Explains why the user's publication does not serve for a table, if it does not.

@@ -7,12 +7,12 @@ use arrow::datatypes::{Schema, SchemaRef};
 use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{Incomplete, RowChanges, Shape, TransactionId};
 
-use super::stored::State;
+use super::stored::{State, TABLE_OID};
 use crate::cdc::changes::{incompatible, keeps_values};
 use crate::cdc::cursor::Change;
 use crate::cdc::pgoutput::{Relation, Value};
 use crate::error::permanent;
-use crate::types::RowDecoder;
+use crate::types::MirrorDecoder;
 
 /// Encodes the key of a row as a JSON array with the text of each value.
 pub(super) fn encode_key<'v>(key: &[usize], value: impl Fn(usize) -> Option<&'v [u8]>) -> String {
@@ -52,20 +52,20 @@ pub(super) struct Rows {
     schema: SchemaRef,
     key: Vec<usize>,
     origins: Vec<Origin>,
-    decoder: RowDecoder,
+    decoder: MirrorDecoder,
     is_deletion: Vec<bool>,
     transactions: Vec<TransactionId>,
     incomplete: Vec<Incomplete>,
 }
 
 impl Rows {
-    pub(super) fn new(table: &str, shape: &Shape) -> Self {
+    pub(super) fn new(state: &State, shape: &Shape) -> Self {
         let fields =
             shape.columns.fields().iter().map(|it| it.as_ref().clone().with_nullable(true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         Self {
-            table: table.to_owned(),
-            decoder: RowDecoder::inferred(&schema, table),
+            table: state.name.clone(),
+            decoder: MirrorDecoder::new(shape, &state.forms, &state.name),
             schema,
             key: shape.key.clone(),
             origins: Vec::new(),
@@ -79,7 +79,7 @@ impl Rows {
     pub(super) fn describe(&mut self, relation: &Relation, state: &State) -> Result<bool> {
         let (fields, columns) = (self.schema.fields(), &relation.columns);
         let has_unknown = (columns.iter())
-            .any(|it| fields.find(&it.name).is_none() && !state.generated.contains(&it.name));
+            .any(|it| fields.find(&it.name).is_none() && !state.left_out.contains(&it.name));
         let origin = |(name, type_id): (&String, &(u32, i32))| {
             let place = columns.iter().position(|column| column.name == *name);
             let problem = match (place, state.added.get(name)) {
@@ -87,6 +87,9 @@ impl Rows {
                     return Ok(Origin::Place(place));
                 }
                 (Some(_), _) => "has another type",
+                (None, _) if name == TABLE_OID => {
+                    return Ok(Origin::Added(Some(state.oid.to_string())));
+                }
                 // An unknown column could be this one, under an earlier name.
                 (None, Some(text)) if !has_unknown => return Ok(Origin::Added(text.clone())),
                 (None, _) => "has been dropped or renamed",
@@ -137,7 +140,7 @@ impl Rows {
         }
         if deletes {
             let is_needed = |column: usize| key.is_empty() || key.contains(&column);
-            self.decoder.push(false, |column| of_old(column).filter(|_| is_needed(column)))?;
+            self.decoder.push(|column| of_old(column).filter(|_| is_needed(column)))?;
             self.is_deletion.push(true);
         }
         if !new.is_empty() {
@@ -146,7 +149,7 @@ impl Rows {
                 let row = self.is_deletion.len();
                 self.incomplete.push(Incomplete { row, columns: omitted, moved_to });
             }
-            self.decoder.push(false, of_new)?;
+            self.decoder.push(of_new)?;
             self.is_deletion.push(false);
         }
         self.transactions.resize(self.is_deletion.len(), Arc::clone(transaction));
@@ -162,12 +165,14 @@ impl Rows {
         if self.is_deletion.is_empty() {
             return Ok(None);
         }
-        let rows = RecordBatch::try_new(Arc::clone(&self.schema), self.decoder.finish()?);
+        let (columns, misfits) = self.decoder.finish()?;
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns);
         Ok(Some(RowChanges {
             rows: rows.map_err(permanent)?,
             is_deletion: std::mem::take(&mut self.is_deletion),
             transactions: std::mem::take(&mut self.transactions),
             incomplete: std::mem::take(&mut self.incomplete),
+            misfits,
         }))
     }
 }
@@ -176,6 +181,7 @@ impl Rows {
 mod tests {
     use arrow::datatypes::{DataType, Field};
     use arrow::util::display::array_value_to_string;
+    use rainstorm_core::connector::upstream::Misfit;
 
     use super::*;
     use crate::cdc::mirror::stored::tests::STORED_STATE;
@@ -187,8 +193,7 @@ mod tests {
     fn described(identity: u8, key: &[usize], names: &[&str]) -> Result<Rows> {
         let types = [DataType::Int32, DataType::Utf8View, DataType::Decimal128(5, 2)];
         let fields = ALL.into_iter().zip(types).map(|(name, it)| Field::new(name, it, true));
-        let shape =
-            Shape { columns: Arc::new(Schema::new(fields.collect::<Vec<_>>())), key: key.to_vec() };
+        let shape = Shape::new(Arc::new(Schema::new(fields.collect::<Vec<_>>())), key.to_vec());
         let mut state = State::decode(STORED_STATE).unwrap();
         state.identity = char::from(identity).to_string();
         let column = |(name, type_id): (&&str, &(u32, i32))| Column {
@@ -197,7 +202,7 @@ mod tests {
             type_id: *type_id,
         };
         let columns = names.iter().zip(&state.types).map(column).collect();
-        let mut rows = Rows::new("t", &shape);
+        let mut rows = Rows::new(&state, &shape);
         rows.describe(&Relation { oid: 1, name: "t".to_owned(), identity, columns }, &state)?;
         Ok(rows)
     }
@@ -277,7 +282,16 @@ mod tests {
     fn a_number_is_never_rounded() {
         let mut rows = described(b'd', &[0], &ALL).unwrap();
         change(&mut rows, "", "1 a 1.2500").unwrap();
-        let error = change(&mut rows, "", "1 a 1.251").unwrap_err().to_string();
-        assert!(error.starts_with("column 'price' of t has the value '1.251'"), "{error}");
+        change(&mut rows, "", "1 a 1.251").unwrap();
+        let changes = rows.take().unwrap().unwrap();
+        assert_eq!(lines(&changes), ["+1,a,1.25", "+1,a,"]);
+        assert_eq!(changes.misfits, [Misfit { row: 1, column: 2, value: "1.251".to_owned() }]);
+    }
+
+    #[test]
+    fn a_key_that_does_not_fit_is_an_error() {
+        let mut rows = described(b'd', &[0], &ALL).unwrap();
+        let error = change(&mut rows, "", "3000000000 a 1").unwrap_err().to_string();
+        assert!(error.starts_with("column 'id' of public.t has the value '3000000000'"), "{error}");
     }
 }

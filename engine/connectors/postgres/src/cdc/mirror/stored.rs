@@ -13,6 +13,10 @@ use crate::cdc::position::Witness;
 use crate::cdc::slot::Bookmark;
 use crate::connection::replication::Lsn;
 use crate::error::permanent;
+use crate::types::Form;
+
+/// The hidden column that tells the rows of a table from those of its heirs. No table can have such a column.
+pub(super) const TABLE_OID: &str = "tableoid";
 
 const POSITION: Format = Format::new("PostgreSQL source position", 1);
 const STATE: Format = Format::new("PostgreSQL subscription", 1);
@@ -45,8 +49,12 @@ pub(super) struct State {
     pub(super) is_followed: bool,
     /// The oid and the modifier of the type of each column of the shape, when it was first read.
     pub(super) types: Vec<(u32, i32)>,
-    /// The generated columns, which the shape lacks.
-    pub(super) generated: Vec<String>,
+    /// The columns whose text is not read as it is.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) forms: BTreeMap<String, Form>,
+    /// The generated and excluded columns, which the shape lacks.
+    #[serde(rename = "generated")]
+    pub(super) left_out: Vec<String>,
     /// The columns that were added later, each with its text in the earlier rows.
     pub(super) added: BTreeMap<String, Option<String>>,
     /// The highest column number when the shape was read. It is missing once the values of a column
@@ -55,6 +63,12 @@ pub(super) struct State {
     /// The digest of the catalog at the last check that left nothing open.
     pub(super) digest: Option<i64>,
     pub(super) fingerprint: Fingerprint,
+    /// The oids of the tables that inherit from it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) descendants: Vec<u32>,
+    /// The states of those tables, if it is the subscribed one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) heirs: Vec<Self>,
 }
 
 fn encode(format: Format, value: &impl Serialize) -> String {
@@ -99,6 +113,12 @@ impl Bookmark for SourcePosition {
 }
 
 impl State {
+    /// Returns the states of the subscribed table and then of its heirs.
+    pub(super) fn into_members(mut self) -> Vec<Self> {
+        let heirs = std::mem::take(&mut self.heirs);
+        [self].into_iter().chain(heirs).collect()
+    }
+
     pub(super) fn encode(&self) -> String {
         encode(STATE, self)
     }

@@ -1,4 +1,4 @@
-//! One subscription while the log is read, and the checks of its table's definition.
+//! One table of a subscription while the log is read, and the checks of its definition.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{Revision, Shape, Subscription, TransactionId};
 
 use super::Source;
-use super::admission::field;
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
+use super::columns::Choices;
 use super::rows::Rows;
 use super::stored::State;
 use crate::catalog::RemoteColumn;
@@ -20,7 +20,7 @@ use crate::cdc::pgoutput::{Begin, Relation};
 use crate::cdc::published::TREE;
 use crate::connection::replication::Lsn;
 use crate::error::{of_client, permanent};
-use crate::types::RowDecoder;
+use crate::types::MirrorDecoder;
 
 /// Follows [`TREE`]. The text that column `$2` has in the rows that are older than it. Each partition
 /// records its own.
@@ -31,6 +31,10 @@ const EARLIER_VALUES: &str = "SELECT DISTINCT CASE WHEN a.atthasmissing \
 pub(super) struct Table<'a> {
     source: &'a Source,
     catalog: &'a Catalog,
+    /// The index of the subscription, which has several tables if some inherit from the subscribed one.
+    pub(super) index: usize,
+    /// Whether the subscription has other tables too.
+    pub(super) has_relatives: bool,
     subscription: Subscription,
     pub(super) state: State,
     /// Whether the state must be stored with the next position.
@@ -47,7 +51,7 @@ impl<'a> Table<'a> {
     pub(super) fn new(
         source: &'a Source,
         catalog: &'a Catalog,
-        subscription: Subscription,
+        (index, subscription): (usize, Subscription),
         mut state: State,
         start: Lsn,
     ) -> Self {
@@ -57,7 +61,7 @@ impl<'a> Table<'a> {
         }
         let shape = &subscription.shape;
         let was_ignored = |name: &String| {
-            shape.columns.fields().find(name).is_none() && !state.generated.contains(name)
+            shape.columns.fields().find(name).is_none() && !state.left_out.contains(name)
         };
         if !subscription.ignores_new_columns && state.fingerprint.column_names().any(was_ignored) {
             state.digest = None;
@@ -66,7 +70,9 @@ impl<'a> Table<'a> {
             source,
             catalog,
             guard: catalog.guard(&source.server, &source.publication, &state, shape),
-            rows: Rows::new(&state.name, shape),
+            rows: Rows::new(&state, shape),
+            index,
+            has_relatives: false,
             subscription,
             state,
             has_new_state,
@@ -99,9 +105,9 @@ impl<'a> Table<'a> {
         !is_unchanged || self.has_unknown_columns || self.guard.has_open_question()
     }
 
-    /// Returns the state if it has changed since the last call.
-    pub(super) fn take_state(&mut self) -> Option<String> {
-        std::mem::take(&mut self.has_new_state).then(|| self.state.encode())
+    /// Returns whether the state has changed since the last call.
+    pub(super) fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_state)
     }
 
     /// Compares the table with the catalog, after the log has been read up to `read`. A permanent
@@ -123,7 +129,8 @@ impl<'a> Table<'a> {
         let (Some(old), Some(new), Some(table)) = (old.get(&oid), new.get(&oid), table) else {
             return Err(incompatible(&self.state.name, "it has been dropped"));
         };
-        let shape = &self.subscription.shape;
+        let Subscription { shape, selection, .. } = &self.subscription;
+        let table = self.source.selected(self.catalog, table, selection).await?;
         table.check(&self.state, shape)?;
         if table.has_columns_beyond(shape) && !self.subscription.ignores_new_columns {
             return self.extend(table, old, new).await.map(Some);
@@ -138,7 +145,7 @@ impl<'a> Table<'a> {
             || new.outdates(&state.fingerprint)
         {
             (state.digest, state.last_number) = (digest, last_number);
-            (state.generated, state.fingerprint) = (table.generated, new.clone());
+            (state.left_out, state.fingerprint) = (table.left_out, new.clone());
             self.has_new_state = true;
         }
         Ok(None)
@@ -152,48 +159,59 @@ impl<'a> Table<'a> {
         new: &Fingerprint,
     ) -> Result<Revision> {
         let (shape, mut state) = (&self.subscription.shape, self.state.clone());
-        let mut columns = RemoteColumn::all(self.catalog, state.oid).await?;
+        let all = RemoteColumn::all(self.catalog, state.oid).await?;
         // After a gap in the numbers, the log may have a dropped column with the name of a new one.
         let has_no_gap = |last: &i16| {
-            let later = columns.iter().map(|it| it.number).filter(|number| number > last);
+            let later = all.iter().map(|it| it.number).filter(|number| number > last);
             later.eq(last + 1..=table.last_number)
         };
-        let Some(last) = state.last_number.filter(has_no_gap) else {
+        let Some(last) =
+            state.last_number.filter(has_no_gap).filter(|_| state.descendants.is_empty())
+        else {
             return Ok(Revision::NeedsCopy);
         };
-        columns.retain(|it| !it.is_generated && shape.columns.fields().find(&it.name).is_none());
+        let (is_native, selection) = (self.source.has_native_types, &self.subscription.selection);
+        let choices = Choices { is_native, selection, kept: &Schema::empty() };
+        let Ok(mut columns) = choices.columns(self.catalog, &table).await? else {
+            return Ok(Revision::NeedsCopy);
+        };
+        columns.retain(|column| shape.columns.fields().find(column.field.name()).is_none());
         let is_new = |it: &RemoteColumn| it.number > last && !old.has_column_number(it.number);
         // A rewrite stores values in the rows, and erases them from the catalog.
-        if !columns.iter().all(is_new) || !new.has_files_of(old) {
+        if !columns.iter().all(|column| is_new(&column.remote)) || !new.has_files_of(old) {
             return Ok(Revision::NeedsCopy);
         }
+        let fields: Vec<_> = columns.iter().map(|column| column.field.clone()).collect();
+        let added = Shape::new(Arc::new(Schema::new(fields)), Vec::new());
+        let fields: Vec<_> =
+            shape.columns.fields().iter().chain(added.columns.fields()).cloned().collect();
+        let mut shape = Shape { columns: Arc::new(Schema::new(fields)), ..shape.clone() };
         for column in &columns {
-            let statement = format!("{TREE} {EARLIER_VALUES}");
-            let values = self.catalog.query(&statement, &[&state.oid, &column.name]).await;
+            let (name, statement) = (column.field.name(), format!("{TREE} {EARLIER_VALUES}"));
+            let values = self.catalog.query(&statement, &[&state.oid, name]).await;
             let values = values.map_err(of_client)?;
             let [value] = values.as_slice() else { return Ok(Revision::NeedsCopy) };
-            state.added.insert(column.name.clone(), value.get(0));
-            state.types.push(column.type_id);
+            state.added.insert(name.clone(), value.get(0));
+            state.types.push(column.remote.type_id);
+            state.forms.extend(column.form.map(|form| (name.clone(), form)));
+            shape.describe(name, column.details.clone());
         }
-        let fields: Vec<_> = columns.iter().map(|it| field(it, &Schema::empty())).collect();
-        let added = Arc::new(Schema::new(fields));
-        let mut decoder = RowDecoder::inferred(&added, &state.name);
+        let mut decoder = MirrorDecoder::new(&added, &state.forms, &state.name);
         decoder
-            .push(true, |index| state.added[&columns[index].name].as_deref().map(str::as_bytes))?;
-        let all = shape.columns.fields().iter().chain(added.fields()).cloned();
-        let shape = Shape {
-            columns: Arc::new(Schema::new(all.collect::<Vec<_>>())),
-            key: shape.key.clone(),
-        };
+            .push(|index| state.added[columns[index].field.name()].as_deref().map(str::as_bytes))?;
+        let (values, misfits) = decoder.finish()?;
+        if !misfits.is_empty() {
+            return Ok(Revision::NeedsCopy);
+        }
         (state.last_number, state.digest) = (Some(table.last_number), None);
-        (state.generated, state.fingerprint) = (table.generated, new.clone());
+        (state.left_out, state.fingerprint) = (table.left_out, new.clone());
         Ok(Revision::Extended {
-            subscription: Subscription {
+            subscription: Box::new(Subscription {
                 shape,
                 state: state.encode(),
                 ..self.subscription.clone()
-            },
-            values: RecordBatch::try_new(added, decoder.finish()?).map_err(permanent)?,
+            }),
+            values: RecordBatch::try_new(added.columns, values).map_err(permanent)?,
         })
     }
 }

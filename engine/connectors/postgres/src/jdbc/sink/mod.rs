@@ -5,6 +5,7 @@
 //! engine's outbox, and the `target` writes them once their checkpoint is committed. Both use a
 //! `transaction`, which runs the `statements` for its table.
 
+mod conversion;
 mod direct;
 mod pipeline;
 mod record;
@@ -14,6 +15,7 @@ mod transaction;
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::outbox::{Outbox, Stager, Staging};
@@ -24,7 +26,9 @@ use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options};
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, OperatorId, Result};
+use tokio::sync::OnceCell;
 
+use self::conversion::Converter;
 use self::direct::{Buffering, Direct};
 use self::record::Layout;
 use self::target::PostgresTarget;
@@ -80,6 +84,7 @@ pub(super) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResul
         id: spec.id,
         outbox: outbox.transpose()?,
         buffering: Buffering::parse(&options)?,
+        converter: OnceCell::new(),
         table,
     }))
 }
@@ -90,6 +95,7 @@ struct PostgresSink {
     table: Arc<SinkTable>,
     outbox: Option<Outbox>,
     buffering: Buffering,
+    converter: OnceCell<Converter>,
 }
 
 #[async_trait]
@@ -100,6 +106,13 @@ impl Sink for PostgresSink {
 
     async fn check_target(&self) -> Result<()> {
         self.table.check().await.during(self.table.action())
+    }
+
+    async fn as_stored(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let jdbc = &self.table.jdbc;
+        let converter = self.converter.get_or_try_init(|| Converter::open(jdbc));
+        let stored = async { converter.await?.convert(jdbc, &rows).await };
+        stored.await.during(format_args!("convert rows for table '{}'", jdbc.declared))
     }
 
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {

@@ -1,33 +1,28 @@
-//! One copy of a mirrored table, and how it is reconciled with the log.
-//!
-//! A table with a key is copied in ranges while the log is applied to it. Each range is followed by the
-//! recent changes that its snapshot lacks, so it never undoes one. A range may be ahead of the log, but the
-//! log then repeats those changes. So the table is consistent once the log has passed the last range.
-//!
-//! A table without a key is copied from one snapshot, and committed at once with the changes that this lacks.
+//! One copy of a mirrored table, which follows the log. `copy` fills it.
+
+mod copy;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use arrow::array::{BooleanArray, RecordBatch};
+use arrow::array::RecordBatch;
 use rainstorm_base::format::Format;
-use rainstorm_catalog::{GenerationId, TableDefinition};
-use rainstorm_core::batch::Batch;
+use rainstorm_catalog::{GenerationId, OnError, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::upstream::{KeyRange, Subscription, Upstream};
+use rainstorm_core::connector::upstream::{RowChanges, Subscription};
 use rainstorm_core::{Error, Result};
-use rainstorm_relation::{Part, PartWriter, Snapshot};
-use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
+use rainstorm_relation::{Part, Snapshot};
+use rainstorm_timeline::{Definition, MirrorWrite, Timeline, with_uncommitted};
 use serde::{Deserialize, Serialize};
-use tokio::task::{AbortHandle, Id};
 
-use super::changes::{Resolved, TableEvent, resolve, rewritten, since_truncation, whole_rows};
-use super::ranges::{Copied, RANGE_ROWS, read_range};
+use self::copy::Reading;
+use super::changes::{Resolved, TableEvent, resolve, rewritten};
+use super::misfits::{Misfits, admit};
 use super::status::Progress;
-use rainstorm_timeline::with_uncommitted;
 
 const FORMAT: Format = Format::new("mirrored table", 1);
+
 /// What the timeline stores about a generation.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -35,6 +30,10 @@ struct State {
     version: u32,
     subscription: Subscription,
     phase: Phase,
+    #[serde(default, skip_serializing_if = "OnError::is_default")]
+    on_error: OnError,
+    #[serde(default, skip_serializing_if = "Misfits::is_empty")]
+    misfits: Misfits,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -53,35 +52,11 @@ struct Copying {
     has_all_ranges: bool,
     /// The keys of rows that must be read again, because the log has omitted some of their values.
     doubtful: BTreeSet<String>,
-    /// The end of the last range.
+    /// The end of the last range. Before the first, a mark that the log must pass before it is read.
     end: Option<String>,
     rows: u64,
     /// Whether the log has changed the table. Until then, a range has only new keys.
     has_changes: bool,
-}
-
-/// The task that reads a range. Dropping it ends the task.
-struct Request(AbortHandle);
-
-impl Drop for Request {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-/// A copy that is under way. It is only in memory.
-#[derive(Default)]
-struct Reading {
-    /// The events that the next snapshot may lack.
-    recent: Vec<TableEvent>,
-    request: Option<Request>,
-    /// Whether a range has been read, so that the events before `recent` are known to be visible.
-    has_begun: bool,
-    copied: Option<Copied>,
-    /// The rows of the next range, once one has been read.
-    range_rows: Option<usize>,
-    /// The rows that the request in progress has read.
-    rows: Arc<AtomicU64>,
 }
 
 /// One generation of a mirrored table.
@@ -110,13 +85,33 @@ fn table_of(
 }
 
 impl Generation {
-    pub(super) fn new(name: &str, id: GenerationId, subscription: Subscription) -> Result<Self> {
+    /// Creates a generation whose copy begins once the log has passed `start`, if there is one.
+    pub(super) fn new(
+        name: &str,
+        id: GenerationId,
+        (subscription, start): (Subscription, Option<String>),
+        on_error: OnError,
+    ) -> Result<Self> {
+        let phase = Phase::Copying(Copying { end: start, ..Copying::default() });
         let state = State {
             version: FORMAT.version(),
             subscription,
-            phase: Phase::Copying(Copying::default()),
+            phase,
+            on_error,
+            misfits: Misfits::default(),
         };
         Ok(Self { is_changed: true, ..Self::of_state(name, id, state)? })
+    }
+
+    /// Creates another generation with its subscription, which must get the same rows.
+    pub(super) fn twin(&self, number: u64) -> Result<Self> {
+        let id = GenerationId { number, ..self.id.clone() };
+        Self::new(
+            &self.table.name,
+            id,
+            (self.state.subscription.clone(), None),
+            self.state.on_error,
+        )
     }
 
     /// Returns the generation as the timeline has it, if it does.
@@ -146,6 +141,63 @@ impl Generation {
 
     pub(super) fn is_stopped(&self) -> bool {
         matches!(self.state.phase, Phase::Stopped(_))
+    }
+
+    pub(super) fn is_copying(&self) -> bool {
+        matches!(self.state.phase, Phase::Copying(_))
+    }
+
+    pub(super) fn misfits(&self) -> &Misfits {
+        &self.state.misfits
+    }
+
+    /// Release 0.3 could not take over the misfits of a table.
+    fn on_error(&self, timeline: &Timeline) -> OnError {
+        if timeline.uses_version_4() { self.state.on_error } else { OnError::Fail }
+    }
+
+    /// Applies its policy to the misfits of changes. The error is the reason for which it must stop.
+    pub(super) fn admit(&self, changes: RowChanges, timeline: &Timeline) -> Result<RowChanges> {
+        if changes.misfits.is_empty() {
+            Ok(changes)
+        } else {
+            admit(changes, self.on_error(timeline), &self.relation)
+        }
+    }
+
+    /// Notes the misfits of an event. If it `is_final`, it will be in the next commit.
+    pub(super) fn note_misfits(&mut self, event: &TableEvent, is_final: bool) -> Result<()> {
+        // The snapshot of a table without a key may have the event already.
+        let is_final = is_final && !(self.is_copying() && self.relation.key.is_empty());
+        let earlier = self.state.misfits.clone();
+        match event {
+            TableEvent::Changes(changes) => {
+                self.state.misfits.note(changes, &self.relation, is_final)?;
+            }
+            TableEvent::Truncation(_) if is_final => self.state.misfits = Misfits::default(),
+            TableEvent::Truncation(_) => {}
+        }
+        self.is_changed |= self.state.misfits != earlier;
+        Ok(())
+    }
+
+    pub(super) fn lose_track_of_misfits(&mut self) {
+        self.is_changed |= !self.state.misfits.is_empty();
+        self.state.misfits.lose_track();
+    }
+
+    /// Applies events to some version of its rows.
+    pub(super) async fn resolve(
+        &self,
+        timeline: &Arc<Timeline>,
+        rows: &Snapshot,
+        events: &[TableEvent],
+        context: &ConnectorContext,
+    ) -> Result<Resolved> {
+        let details = self.state.subscription.shape.details.iter();
+        let virtual_columns: Vec<_> =
+            details.filter(|(_, own)| own.is_virtual).map(|(name, _)| name.clone()).collect();
+        resolve(timeline, rows, events, &virtual_columns, context).await
     }
 
     pub(super) fn is_reading(&self) -> bool {
@@ -203,63 +255,14 @@ impl Generation {
         Ok(())
     }
 
-    async fn rows(&self, timeline: &Arc<Timeline>) -> Result<Snapshot> {
+    pub(super) async fn rows(&self, timeline: &Arc<Timeline>) -> Result<Snapshot> {
         timeline.mirrored_rows(&self.relation).await
-    }
-
-    /// Returns the next request of its copy, if one is due. Its task must be [noted](Self::note_task).
-    pub(super) fn request(
-        &mut self,
-        upstream: &Arc<dyn Upstream>,
-        context: &ConnectorContext,
-    ) -> Option<impl Future<Output = Result<Copied>> + Send + use<>> {
-        let Phase::Copying(copying) = &self.state.phase else { return None };
-        let range = match copying.doubtful.first() {
-            _ if self.relation.key.is_empty() => KeyRange::All,
-            _ if !copying.has_all_ranges => {
-                let rows = self.reading.as_ref().and_then(|reading| reading.range_rows);
-                KeyRange::After(copying.after.clone(), rows.unwrap_or(RANGE_ROWS))
-            }
-            doubtful => KeyRange::Key(doubtful?.clone()),
-        };
-        let reading = self.reading.get_or_insert_default();
-        if reading.copied.is_some() || reading.request.is_some() {
-            return None;
-        }
-        let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
-        let (has_begun, count) = (reading.has_begun, Arc::clone(&reading.rows));
-        let (relation, context) = (Arc::clone(&self.relation), context.clone());
-        Some(async move {
-            if !has_begun {
-                upstream.await_visibility(&subscription).await?;
-            }
-            read_range(&*upstream, &subscription, range, (&relation, &context), &count).await
-        })
     }
 
     /// Makes its next commit begin with the changes of a transaction that has spilled.
     pub(super) fn add_spilled(&mut self, parts: Vec<Part>) {
         if !self.is_stopped() {
             self.parts.extend(parts);
-        }
-    }
-
-    pub(super) fn note_task(&mut self, task: AbortHandle) {
-        let request = Request(task);
-        if let Some(reading) = &mut self.reading {
-            reading.request = Some(request);
-        }
-    }
-
-    /// Returns whether it still wants the result of this task. An earlier one may have other columns.
-    pub(super) fn awaits(&self, task: Id) -> bool {
-        self.reading.iter().flat_map(|it| &it.request).any(|request| request.0.id() == task)
-    }
-
-    pub(super) fn receive(&mut self, copied: Copied) {
-        if let Some(reading) = &mut self.reading {
-            reading.range_rows = Some(copied.next_rows);
-            (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
         }
     }
 
@@ -277,7 +280,7 @@ impl Generation {
                 if !parts.is_empty() {
                     rows = with_uncommitted(rows, parts.clone());
                 }
-                let resolved = resolve(timeline, &rows, &events, context).await?;
+                let resolved = self.resolve(timeline, &rows, &events, context).await?;
                 // A transaction is committed whole, or not at all.
                 if resolved.lacks_a_row {
                     parts.clear();
@@ -285,7 +288,7 @@ impl Generation {
                 parts.extend(self.accept(resolved));
             }
             Phase::Copying(_) if self.relation.key.is_empty() => {
-                parts.extend(self.copy_at_once(events, has_passed, context).await?);
+                parts.extend(self.copy_at_once(events, has_passed, timeline, context).await?);
             }
             Phase::Copying(copying) => {
                 let mut copying = copying.clone();
@@ -317,87 +320,5 @@ impl Generation {
             return Vec::new();
         }
         resolved.parts
-    }
-
-    /// Applies events and any range that has been read, to a table with a key.
-    async fn copy_range(
-        &mut self,
-        copying: &mut Copying,
-        mut events: Vec<TableEvent>,
-        timeline: &Arc<Timeline>,
-        context: &ConnectorContext,
-    ) -> Result<Vec<Part>> {
-        self.is_changed |= !events.is_empty() && !std::mem::replace(&mut copying.has_changes, true);
-        if let Some(reading) = &mut self.reading {
-            reading.recent.extend(events.iter().cloned());
-            if let Some(Copied { range, rows, last_key, includes, end, .. }) = reading.copied.take()
-            {
-                let is_included =
-                    |event: &&TableEvent| event.transactions().iter().all(|it| includes(it));
-                reading.recent.drain(..reading.recent.iter().take_while(is_included).count());
-                events.extend(
-                    rows.into_iter()
-                        .map(TableEvent::of_copied)
-                        .chain(reading.recent.iter().cloned()),
-                );
-                let count = reading.rows.swap(0, Ordering::Relaxed);
-                if let KeyRange::Key(key) = range {
-                    copying.doubtful.remove(&key);
-                } else {
-                    (copying.has_all_ranges, copying.rows) =
-                        (last_key.is_none(), copying.rows + count);
-                    copying.after = last_key.or(copying.after.take());
-                }
-                (copying.end, self.is_changed) = (Some(end), true);
-            }
-        }
-        // The old key of such a row may have other values by now, or may not have been copied.
-        let (_, changes) = since_truncation(&events);
-        let moved =
-            changes.iter().flat_map(|it| &it.incomplete).filter_map(|it| it.moved_to.clone());
-        for key in moved {
-            self.is_changed |= copying.doubtful.insert(key);
-        }
-        if copying.has_changes && !events.is_empty() {
-            return Ok(resolve(timeline, &self.rows(timeline).await?, &events, context)
-                .await?
-                .parts);
-        }
-        let mut writer = PartWriter::new(&self.relation, context);
-        for changes in changes {
-            writer.push(Batch::insert(changes.rows.clone())).await?;
-        }
-        writer.finish().await
-    }
-
-    /// Keeps the events of a table without a key, until the log has passed its copy.
-    async fn copy_at_once(
-        &mut self,
-        events: Vec<TableEvent>,
-        has_passed: impl Fn(&str) -> bool,
-        context: &ConnectorContext,
-    ) -> Result<Vec<Part>> {
-        self.reading.iter_mut().for_each(|reading| reading.recent.extend(events.iter().cloned()));
-        let is_passed =
-            |reading: &mut Reading| reading.copied.as_ref().is_some_and(|it| has_passed(&it.end));
-        let Some(Reading { mut recent, copied: Some(Copied { mut parts, includes, .. }), .. }) =
-            self.reading.take_if(is_passed)
-        else {
-            return Ok(Vec::new());
-        };
-        recent.retain(|event| !event.transactions().iter().all(|it| includes(it)));
-        let ((truncates, changes), mut writer) =
-            (since_truncation(&recent), PartWriter::new(&self.relation, context));
-        if truncates {
-            parts.clear();
-        }
-        for changes in changes {
-            let is_missing: BooleanArray =
-                changes.transactions.iter().map(|it| Some(!includes(it))).collect();
-            writer.push(whole_rows(changes, &self.relation)?.filter(&is_missing)?).await?;
-        }
-        parts.extend(writer.finish().await?);
-        (self.state.phase, self.is_changed) = (Phase::Consistent, true);
-        Ok(parts)
     }
 }

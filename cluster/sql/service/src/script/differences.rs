@@ -1,0 +1,133 @@
+//! What VERIFY has found, and the rows in which it says so.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_core::{Error, Result};
+use rainstorm_pipelines::status::Verdict;
+
+/// How many differing rows of each side are shown.
+const SHOWN_ROWS: u64 = 10;
+/// How many characters of a value are shown.
+const SHOWN_CHARACTERS: usize = 100;
+
+/// The side that has a row which the other lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    /// The verified relation should have the row.
+    Missing,
+    /// It should not.
+    Extra,
+}
+
+/// The result for one relation.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    relation: String,
+    /// The number of rows that it should have.
+    pub(super) compared_rows: u64,
+    /// The numbers of missing and extra rows.
+    counts: [u64; 2],
+    shown: Vec<(Side, String)>,
+    pub(super) is_repaired: bool,
+    /// Why its rows may rightly differ.
+    pub(super) doubt: Option<String>,
+    pub(super) remark: Option<String>,
+}
+
+impl Outcome {
+    pub(super) fn new(relation: &str) -> Self {
+        Self { relation: relation.to_owned(), ..Self::default() }
+    }
+
+    pub(super) fn unverifiable(relation: &str, reason: &str) -> Self {
+        Self { doubt: Some(reason.to_owned()), ..Self::new(relation) }
+    }
+
+    /// Notes a row that only one side has.
+    pub(super) fn add(&mut self, side: Side, rows: &RecordBatch, row: usize) {
+        self.counts[side as usize] += 1;
+        if self.counts[side as usize] <= SHOWN_ROWS {
+            self.shown.push((side, row_text(rows, row)));
+        }
+    }
+
+    pub(super) fn count(&self, side: Side) -> u64 {
+        self.counts[side as usize]
+    }
+
+    /// Returns the number of rows that are known to be wrong.
+    pub(super) fn differing_rows(&self) -> u64 {
+        if self.doubt.is_some() { 0 } else { self.counts.iter().sum() }
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        match self.differing_rows() {
+            _ if self.doubt.is_some() => Verdict::Unverifiable,
+            0 => Verdict::Equal,
+            _ if self.is_repaired => Verdict::Repaired,
+            _ => Verdict::Different,
+        }
+    }
+}
+
+fn row_text(rows: &RecordBatch, row: usize) -> String {
+    let options = FormatOptions::new().with_null("NULL");
+    let values = rows.schema_ref().fields().iter().zip(rows.columns()).map(|(field, column)| {
+        let text = ArrayFormatter::try_new(column, &options)
+            .map_or_else(|_| "?".to_owned(), |values| values.value(row).to_string());
+        format!("{} = {}", field.name(), text.chars().take(SHOWN_CHARACTERS).collect::<String>())
+    });
+    values.collect::<Vec<_>>().join(", ")
+}
+
+/// The columns of VERIFY.
+pub(super) fn verify_columns() -> SchemaRef {
+    let text = |name| Field::new(name, DataType::Utf8View, true);
+    let number = |name| Field::new(name, DataType::Int64, true);
+    Arc::new(Schema::new(vec![
+        text("relation"),
+        text("result"),
+        number("compared_rows"),
+        number("differing_rows"),
+        text("detail"),
+    ]))
+}
+
+/// Returns a row for each relation, followed by its first rows that differ.
+pub(super) fn verify_rows(outcomes: &[Outcome]) -> Result<RecordBatch> {
+    let mut rows = Vec::new();
+    for outcome in outcomes {
+        let (name, is_certain) = (outcome.relation.as_str(), outcome.doubt.is_none());
+        let counts = [outcome.compared_rows, outcome.differing_rows()]
+            .map(|count| is_certain.then_some(count.cast_signed()));
+        rows.push((
+            [
+                Some(name),
+                Some(outcome.verdict().name()),
+                outcome.doubt.as_deref().or(outcome.remark.as_deref()),
+            ],
+            counts,
+        ));
+        for (side, row) in outcome.shown.iter().filter(|_| is_certain) {
+            rows.push((
+                [
+                    Some(name),
+                    Some(if *side == Side::Missing { "missing" } else { "extra" }),
+                    Some(row),
+                ],
+                [None; 2],
+            ));
+        }
+    }
+    let text = |index: usize| {
+        Arc::new(rows.iter().map(|row| row.0[index]).collect::<StringViewArray>()) as ArrayRef
+    };
+    let number = |index: usize| {
+        Arc::new(rows.iter().map(|row| row.1[index]).collect::<Int64Array>()) as ArrayRef
+    };
+    RecordBatch::try_new(verify_columns(), vec![text(0), text(1), number(0), number(1), text(2)])
+        .map_err(|error| Error::compute("show differences", error))
+}

@@ -1,0 +1,222 @@
+//! Copies a table, and reconciles the copy with the log.
+//!
+//! A table with a key is copied in ranges while the log is applied to it. Each range is followed by the
+//! recent changes that its snapshot lacks, so it never undoes one. A range may be ahead of the log, but the
+//! log then repeats those changes. So the table is consistent once the log has passed the last range.
+//!
+//! A table without a key is copied from one snapshot, and committed at once with the changes that this lacks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::upstream::{ForeignKey, KeyRange, ParentChanges, Upstream};
+use rainstorm_relation::{Part, PartWriter};
+use rainstorm_timeline::{Timeline, with_uncommitted};
+use tokio::task::{AbortHandle, Id};
+
+use super::{Copying, Generation, Phase};
+use crate::script::sources::changes::{TableEvent, filtered, insertions, since_truncation};
+use crate::script::sources::foreign_keys::apply_to_copy;
+use crate::script::sources::ranges::{Copied, RANGE_ROWS, read_range};
+
+/// The task that reads a range. Dropping it ends the task.
+struct Request(AbortHandle);
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// A copy that is under way. It is only in memory.
+#[derive(Default)]
+pub(super) struct Reading {
+    /// The events that the next snapshot may lack.
+    recent: Vec<TableEvent>,
+    /// The deletions of parents that it may lack.
+    cascades: Vec<(ForeignKey, ParentChanges)>,
+    request: Option<Request>,
+    /// Whether a range has been read, so that the events before `recent` are known to be visible.
+    has_begun: bool,
+    copied: Option<Copied>,
+    /// The rows of the next range, once one has been read.
+    range_rows: Option<usize>,
+    /// The rows that the request in progress has read.
+    pub(super) rows: Arc<AtomicU64>,
+}
+
+impl Generation {
+    /// Notes the action of a foreign key for the range that is being read. Returns `false` if a copy cannot
+    /// be reconciled with it: only a deletion by key may be repeated.
+    pub(in crate::script::sources) fn note_cascade(
+        &mut self,
+        key: &ForeignKey,
+        parents: &ParentChanges,
+    ) -> bool {
+        let Phase::Copying(copying) = &self.state.phase else { return true };
+        let is_untouched = self.reading.is_none() && copying.rows == 0 && !copying.has_changes;
+        if let Some(reading) = &mut self.reading {
+            reading.cascades.push((key.clone(), parents.clone()));
+        }
+        is_untouched || !self.relation.key.is_empty() && !parents.is_deletion.contains(&false)
+    }
+
+    /// Returns the next request of its copy, if one is due. Its task must be [noted](Self::note_task).
+    pub(in crate::script::sources) fn request(
+        &mut self,
+        (upstream, position): (&Arc<dyn Upstream>, &str),
+        (timeline, context): (&Timeline, &ConnectorContext),
+    ) -> Option<impl Future<Output = Result<Copied>> + Send + use<>> {
+        let Phase::Copying(copying) = &self.state.phase else { return None };
+        let is_first = copying.after.is_none() && !copying.has_all_ranges;
+        if is_first
+            && copying.end.as_ref().is_some_and(|start| !upstream.has_passed(position, start))
+        {
+            return None;
+        }
+        let on_error = self.on_error(timeline);
+        let range = match copying.doubtful.first() {
+            _ if self.relation.key.is_empty() => KeyRange::All,
+            _ if !copying.has_all_ranges => {
+                let rows = self.reading.as_ref().and_then(|reading| reading.range_rows);
+                KeyRange::After(copying.after.clone(), rows.unwrap_or(RANGE_ROWS))
+            }
+            doubtful => KeyRange::Key(doubtful?.clone()),
+        };
+        let reading = self.reading.get_or_insert_default();
+        if reading.copied.is_some() || reading.request.is_some() {
+            return None;
+        }
+        let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
+        let (has_begun, count) = (reading.has_begun, Arc::clone(&reading.rows));
+        let (relation, context) = (Arc::clone(&self.relation), context.clone());
+        Some(async move {
+            if !has_begun {
+                upstream.await_visibility(&subscription).await?;
+            }
+            read_range(&*upstream, &subscription, range, (&relation, &context), on_error, &count)
+                .await
+        })
+    }
+
+    pub(in crate::script::sources) fn note_task(&mut self, task: AbortHandle) {
+        let request = Request(task);
+        if let Some(reading) = &mut self.reading {
+            reading.request = Some(request);
+        }
+    }
+
+    /// Returns whether it still wants the result of this task. An earlier one may have other columns.
+    pub(in crate::script::sources) fn awaits(&self, task: Id) -> bool {
+        self.reading.iter().flat_map(|it| &it.request).any(|request| request.0.id() == task)
+    }
+
+    pub(in crate::script::sources) fn receive(&mut self, copied: Copied) {
+        if let Some(reading) = &mut self.reading {
+            reading.range_rows = Some(copied.next_rows);
+            (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
+        }
+    }
+
+    /// Applies events and any range that has been read, to a table with a key.
+    pub(super) async fn copy_range(
+        &mut self,
+        copying: &mut Copying,
+        mut events: Vec<TableEvent>,
+        timeline: &Arc<Timeline>,
+        context: &ConnectorContext,
+    ) -> Result<Vec<Part>> {
+        self.is_changed |= !events.is_empty() && !std::mem::replace(&mut copying.has_changes, true);
+        if let Some(reading) = &mut self.reading {
+            reading.recent.extend(events.iter().cloned());
+            if let Some(Copied { range, mut rows, misfits, last_key, includes, end, .. }) =
+                reading.copied.take()
+            {
+                let is_included =
+                    |event: &&TableEvent| event.transactions().iter().all(|it| includes(it));
+                reading.recent.drain(..reading.recent.iter().take_while(is_included).count());
+                reading
+                    .cascades
+                    .retain(|(_, parents)| !parents.transactions.iter().all(|it| includes(it)));
+                for cascade in &reading.cascades {
+                    rows = rows
+                        .iter()
+                        .map(|rows| apply_to_copy(rows, cascade, &includes))
+                        .collect::<Result<_>>()?;
+                }
+                self.state.misfits.extend(misfits);
+                events.extend(
+                    rows.into_iter()
+                        .map(|rows| TableEvent::Changes(insertions(rows, Vec::new())))
+                        .chain(reading.recent.iter().cloned()),
+                );
+                let count = reading.rows.swap(0, Ordering::Relaxed);
+                if let KeyRange::Key(key) = range {
+                    copying.doubtful.remove(&key);
+                } else {
+                    (copying.has_all_ranges, copying.rows) =
+                        (last_key.is_none(), copying.rows + count);
+                    copying.after = last_key.or(copying.after.take());
+                }
+                (copying.end, self.is_changed) = (Some(end), true);
+            }
+        }
+        // The old key of such a row may have other values by now, or may not have been copied.
+        let (_, changes) = since_truncation(&events);
+        let moved =
+            changes.iter().flat_map(|it| &it.incomplete).filter_map(|it| it.moved_to.clone());
+        for key in moved {
+            self.is_changed |= copying.doubtful.insert(key);
+        }
+        if copying.has_changes && !events.is_empty() {
+            return Ok(self
+                .resolve(timeline, &self.rows(timeline).await?, &events, context)
+                .await?
+                .parts);
+        }
+        let mut writer = PartWriter::new(&self.relation, context);
+        for changes in changes {
+            writer.push(Batch::insert(changes.rows.clone())).await?;
+        }
+        writer.finish().await
+    }
+
+    /// Keeps the events of a table without a key, until the log has passed its copy.
+    pub(super) async fn copy_at_once(
+        &mut self,
+        events: Vec<TableEvent>,
+        has_passed: impl Fn(&str) -> bool,
+        timeline: &Arc<Timeline>,
+        context: &ConnectorContext,
+    ) -> Result<Vec<Part>> {
+        self.reading.iter_mut().for_each(|reading| reading.recent.extend(events.iter().cloned()));
+        let is_passed =
+            |reading: &mut Reading| reading.copied.as_ref().is_some_and(|it| has_passed(&it.end));
+        let Some(Reading {
+            mut recent,
+            copied: Some(Copied { mut parts, misfits, includes, .. }),
+            ..
+        }) = self.reading.take_if(is_passed)
+        else {
+            return Ok(Vec::new());
+        };
+        recent.retain(|event| !event.transactions().iter().all(|it| includes(it)));
+        let (truncates, changes) = since_truncation(&recent);
+        if truncates {
+            parts.clear();
+        }
+        let missing = changes.into_iter().map(|changes| {
+            let is_missing: Vec<_> = changes.transactions.iter().map(|it| !includes(it)).collect();
+            filtered(changes, &is_missing).map(TableEvent::Changes)
+        });
+        let missing = missing.collect::<Result<Vec<_>>>()?;
+        let copied = with_uncommitted(self.rows(timeline).await?, parts.clone());
+        parts.extend(self.resolve(timeline, &copied, &missing, context).await?.parts);
+        self.state.misfits.extend(misfits);
+        (self.state.phase, self.is_changed) = (Phase::Consistent, true);
+        Ok(parts)
+    }
+}

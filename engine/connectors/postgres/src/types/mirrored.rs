@@ -1,0 +1,102 @@
+//! Builds the columns of a mirrored table. No value is rounded, and one that does not fit is reported.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use arrow::datatypes::SchemaRef;
+use rainstorm_core::Result;
+use rainstorm_core::connector::upstream::{Misfit, Shape};
+use rainstorm_core::memory::buffer_bytes;
+use rainstorm_core::wording::type_sql;
+use serde::{Deserialize, Serialize};
+
+use super::decode::{Column, SHOWN_BYTES};
+use super::parse;
+use crate::copy::{BATCH_BYTES, BATCH_ROWS};
+use crate::error::permanent;
+
+/// How the text of a value is read, if not as its Arrow type suggests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Form {
+    /// A `char(n)`, which loses its padding.
+    Trimmed,
+    /// An amount with the symbols of a locale.
+    Money,
+}
+
+/// Collects the rows of one mirrored table. It is not used after an error.
+pub(crate) struct MirrorDecoder {
+    schema: SchemaRef,
+    key: Vec<usize>,
+    /// The table's name on the server.
+    table: String,
+    columns: Vec<(Column, Option<Form>)>,
+    misfits: Vec<Misfit>,
+    rows: usize,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl MirrorDecoder {
+    pub(crate) fn new(shape: &Shape, forms: &BTreeMap<String, Form>, table: &str) -> Self {
+        let fields = shape.columns.fields().iter();
+        Self {
+            schema: Arc::clone(&shape.columns),
+            key: shape.key.clone(),
+            table: table.to_owned(),
+            columns: fields
+                .map(|field| (Column::new(field.data_type()), forms.get(field.name()).copied()))
+                .collect(),
+            misfits: Vec::new(),
+            rows: 0,
+            bytes: 0,
+            bytes_max: buffer_bytes(BATCH_BYTES),
+        }
+    }
+
+    /// Appends the row with these values. It fails if a value of the key does not fit.
+    pub(crate) fn push<'v>(&mut self, value: impl Fn(usize) -> Option<&'v [u8]>) -> Result<()> {
+        for (index, (column, form)) in self.columns.iter_mut().enumerate() {
+            let Some(text) = value(index) else {
+                column.push(None, None);
+                continue;
+            };
+            self.bytes += text.len();
+            let field = self.schema.field(index);
+            // A list keeps the elements before one that does not fit.
+            let may_fit = (*form == Some(Form::Money)
+                || !parse::is_rounded(text, field.data_type()))
+                && (!matches!(column, Column::List { .. }) || column.fits(text));
+            if may_fit && column.push(Some(text), *form).is_some() {
+                continue;
+            }
+            let value = String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES)]).into_owned();
+            if self.key.contains(&index) {
+                return Err(permanent(format!(
+                    "column '{}' of {} has the value '{value}', which does not fit {}, and is a part of the \
+                     key; correct the value, or give the column another type with 'column-types'",
+                    field.name(),
+                    self.table,
+                    type_sql(field.data_type())
+                )));
+            }
+            column.push(None, None);
+            self.misfits.push(Misfit { row: self.rows, column: index, value });
+        }
+        self.rows += 1;
+        Ok(())
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.rows >= BATCH_ROWS || self.bytes >= self.bytes_max
+    }
+
+    /// Takes the columns, and the values that are NULL in them because they do not fit.
+    pub(crate) fn finish(&mut self) -> Result<(Vec<ArrayRef>, Vec<Misfit>)> {
+        (self.rows, self.bytes) = (0, 0);
+        let columns = self.columns.iter_mut().map(|(column, _)| column.finish().map_err(permanent));
+        Ok((columns.collect::<Result<_>>()?, std::mem::take(&mut self.misfits)))
+    }
+}

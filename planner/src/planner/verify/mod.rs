@@ -1,0 +1,233 @@
+//! Plans the queries with which a materialized view or a sink is verified.
+
+mod doubts;
+
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use arrow::row::{RowConverter, SortField};
+use datafusion::common::Column;
+use datafusion::logical_expr::{Expr, LogicalPlanBuilder, cast, ident};
+use rainstorm_catalog::{MaterializedView, Relation, TableDefinition, TableKind};
+use rainstorm_core::graph::{BatchQuery, SinkSpec, SinkTarget};
+use sqlparser::ast::{Ident, Query};
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use super::inputs::session_of;
+use crate::bind::{RowOrder, bind_query};
+use crate::context::{QueryContext, Session};
+use crate::diagnose::from_datafusion;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::resolve::resolve_result;
+use crate::settings::Settings;
+use crate::steps::{PipelineStep, Step};
+use crate::syntax::Statement;
+use crate::types::identifier_sql;
+use crate::verify::{Method, RowCheck, Verify};
+use crate::{mirrored, parse, privileges, query};
+
+/// The options of a sink that a repair must not have: it writes once, and only the difference.
+const NOT_FOR_REPAIRS: [&str; 2] = ["sink.delivery-guarantee", "sink.replace-rows"];
+
+fn internal(message: &str) -> SqlErrors {
+    SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into()
+}
+
+/// Returns whether a sink writes to a table that can be read and corrected.
+fn has_table(sink: &TableDefinition) -> bool {
+    sink.is_sink_into_catalog() || sink.sink_connector().is_some_and(|name| name == "jdbc")
+}
+
+impl ScriptPlanner<'_> {
+    pub(super) fn verify(
+        &mut self,
+        name: &Ident,
+        is_sink: bool,
+        repairs: bool,
+    ) -> Result<(), SqlErrors> {
+        self.check_timeline("VERIFY", name.span)?;
+        let view =
+            self.view_of_kind(name, if is_sink { "sink" } else { "materialized view" }, repairs)?;
+        let method = self.method_of(&view).map_err(|errors| {
+            let cause = errors.0.first().map_or("", |error| &error.message);
+            let code = errors.0.first().map_or(SqlErrorCode::InvalidStatement, |error| error.code);
+            SqlError::at(code, name.span, format!("cannot verify {view}: {cause}"))
+        })?;
+        // Both sides are computed here, so the database's comparisons do not matter.
+        mirrored::take_warnings();
+        let verify = Verify { name: view.table.name.clone(), repairs, method };
+        self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
+        Ok(())
+    }
+
+    /// Adds the step that counts the rows of a new sink's table, if that can be read.
+    pub(super) fn warn_of_other_rows(&mut self, sink: &MaterializedView) {
+        let _others = privileges::unrestricted();
+        let session = self.session_of_view(sink).ok();
+        let Some(session) = session.filter(|session| {
+            has_table(&sink.table) && doubts::of_inputs(&session.catalog, sink).is_none()
+        }) else {
+            return;
+        };
+        if let Ok((_, queries)) = self.queries_of_sink(session, sink, |_| "COUNT(*)".to_owned()) {
+            self.push(Step::Pipeline(PipelineStep::WarnOfOtherRows(Arc::new(
+                self.row_check(sink, queries),
+            ))));
+        }
+    }
+
+    fn method_of(&self, view: &MaterializedView) -> Result<Method, SqlErrors> {
+        let mut session = self.session_of_view(view)?;
+        if view.table.is_sink() && !has_table(&view.table) {
+            return Ok(Method::None(
+                "only a table in PostgreSQL or Iceberg can be read back".to_owned(),
+            ));
+        } else if let Some(reason) = session.catalog.why_broken(&view.record) {
+            return Ok(Method::None(reason.to_owned()));
+        } else if let Some(reason) = doubts::of_inputs(&session.catalog, view) {
+            return Ok(Method::None(reason));
+        }
+        let job = {
+            let _others = privileges::unrestricted();
+            self.job_of(&session_of(&session.catalog), view)?
+        };
+        if view.table.is_sink() {
+            let list = |table: &TableDefinition| {
+                table
+                    .columns
+                    .iter()
+                    .map(|column| identifier_sql(&column.name))
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            };
+            let (table, queries) = self.queries_of_sink(session, view, list)?;
+            let sink = job
+                .graph
+                .stages
+                .iter()
+                .filter_map(|stage| stage.sink.clone())
+                .find(|sink| sink.table == table.name);
+            let check = RowCheck { sink: sink.map(for_repairs), ..self.row_check(view, queries) };
+            return sorted(check, &table.schema(), &table.physical_indices(&table.primary_key));
+        }
+        session.catalog.show_to(&view.record);
+        let query = self.resolved(&session, &view.query)?;
+        let bound = bind_query(QueryContext { session: &session, ..self.context() }, &query);
+        let bound = bound.map_err(|error| from_datafusion(&error, Span::empty()))?;
+        if let Some(reason) = doubts::of_time(&job.graph, &bound) {
+            return Ok(Method::None(reason));
+        }
+        let expected = self.batch_query(&session, &query)?;
+        session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
+        let own = self
+            .resolved(&session, &format!("SELECT * FROM {}", identifier_sql(&view.table.name)))?;
+        let queries = [expected, self.batch_query(&session, &own)?];
+        let check = RowCheck { doubt: doubts::of_ties(&bound), ..self.row_check(view, queries) };
+        sorted(check, &view.table.schema(), &[])
+    }
+
+    /// Returns a session in which the batch engine runs the query of a view.
+    fn session_of_view(&self, view: &MaterializedView) -> Result<Session, SqlError> {
+        let catalog =
+            self.session.recording().catalog.inherited().catalog().cloned().unwrap_or_default();
+        let settings = Settings::for_batch_of_view(&view.record.settings)?;
+        Ok(Session { catalog, settings, ..Session::default() })
+    }
+
+    /// Returns the table of a sink, and the queries that select a list from its input and from that table.
+    fn queries_of_sink(
+        &self,
+        mut session: Session,
+        sink: &MaterializedView,
+        list: impl Fn(&TableDefinition) -> String,
+    ) -> Result<(TableDefinition, [Arc<BatchQuery>; 2]), SqlErrors> {
+        let target = sink.table.sink_target().ok_or_else(|| internal("a sink has no target"))?;
+        let table = target.table_of(&sink.table);
+        // Its key is not trusted.
+        let mut read =
+            TableDefinition { kind: TableKind::Plain, primary_key: Vec::new(), ..table.clone() };
+        read.columns.iter_mut().for_each(|column| column.nullable = true);
+        session.catalog.put_relation(Relation::Table(Arc::new(read)));
+        session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
+        let select = |from: &str| {
+            let text = format!("SELECT {} FROM {}", list(&table), identifier_sql(from));
+            self.batch_query(&session, &self.resolved(&session, &text)?)
+        };
+        let queries = [select(&target.input)?, select(&table.name)?];
+        Ok((table, queries))
+    }
+
+    fn resolved(&self, session: &Session, text: &str) -> Result<Query, SqlErrors> {
+        let parsed = parse::parse_script_in(text, session.settings.is_postgres())?.pop();
+        let Some(Statement::Query(query)) = parsed.map(|parsed| parsed.statement) else {
+            return Err(internal("the text of a view is not a query"));
+        };
+        Ok(resolve_result(QueryContext { session, ..self.context() }, &query)?.0)
+    }
+
+    fn batch_query(&self, session: &Session, query: &Query) -> Result<Arc<BatchQuery>, SqlErrors> {
+        match query::plan_select(
+            QueryContext { session, ..self.context() },
+            query,
+            RowOrder::Ignored,
+        )? {
+            Step::Batch { query, .. } => Ok(query),
+            _ => Err(internal("the batch engine cannot run its query")),
+        }
+    }
+
+    fn row_check(&self, view: &MaterializedView, queries: [Arc<BatchQuery>; 2]) -> RowCheck {
+        RowCheck {
+            view: view.record.id.clone(),
+            queries,
+            exact: Vec::new(),
+            floats: Vec::new(),
+            key_length: 0,
+            doubt: None,
+            sink: None,
+            memory_budget_bytes: self.session.settings.job_settings().memory_budget_bytes,
+        }
+    }
+}
+
+fn for_repairs(mut sink: SinkSpec) -> SinkSpec {
+    if let SinkTarget::Connector { options, .. } = &mut sink.target {
+        options.retain(|key, _| !NOT_FOR_REPAIRS.contains(&key.as_str()));
+    }
+    sink
+}
+
+/// Gives both queries these columns, and sorts their rows.
+fn sorted(mut check: RowCheck, columns: &Schema, key: &[usize]) -> Result<Method, SqlErrors> {
+    let fields = columns.fields();
+    if let Some(field) = fields
+        .iter()
+        .find(|field| !RowConverter::supports_fields(&[SortField::new(field.data_type().clone())]))
+    {
+        return Ok(Method::None(format!(
+            "the values of its column '{}' cannot be sorted",
+            field.name()
+        )));
+    }
+    let others = (0..fields.len()).filter(|index| !key.contains(index));
+    let (floats, exact): (Vec<_>, Vec<_>) =
+        others.partition(|index| fields[*index].data_type().is_floating());
+    (check.exact, check.floats, check.key_length) = ([key, &exact].concat(), floats, key.len());
+    for query in &mut check.queries {
+        let columns =
+            query.plan.schema().iter().map(|column| Expr::Column(Column::from(column))).zip(fields);
+        let columns = columns
+            .map(|(column, field)| cast(column, field.data_type().clone()).alias(field.name()));
+        let order = check
+            .exact
+            .iter()
+            .chain(&check.floats)
+            .map(|index| ident(fields[*index].name()).sort(true, true));
+        let plan = LogicalPlanBuilder::from((*query.plan).clone()).project(columns);
+        let plan = plan.and_then(|plan| plan.sort(order)?.build());
+        let plan = plan.map_err(|error| from_datafusion(&error, Span::empty()))?.into();
+        *query = Arc::new(BatchQuery { plan, parallelism: query.parallelism });
+    }
+    Ok(Method::Rows(Box::new(check)))
+}
