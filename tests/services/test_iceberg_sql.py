@@ -186,6 +186,22 @@ def test_a_sink_is_suspended_if_another_writer_changes_its_rows(rainstorm, api):
     assert "db.s" in sink(rainstorm, "s")["error"]
     assert "another writer has changed its rows" in api.run("FLUSH").text
     assert rows(api, "lake.db.s") == [[1, 2]]
+    assert api.sql("VERIFY SINK s")[0][1] == "cannot be verified"
+    assert api.sql("VERIFY SINK s REPAIR")[0][1] == "repaired"
+    api.sql("ALTER SINK s RESUME; INSERT INTO t VALUES (2, 2); FLUSH")
+    assert rows(api, "lake.db.s") == [[1, 3], [2, 2]]
+
+
+def test_verify_repairs_the_rows_of_another_writer(api):
+    api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 2);
+        CREATE SINK s FROM t WITH ({LAKE})""")
+    assert api.sql("VERIFY SINK s") == [["s", "equal", 2, 0, None]]
+    api.sql("INSERT INTO lake.db.s VALUES (1, 5), (3, 3)")
+    assert api.sql("VERIFY SINK s REPAIR")[0][:4] == ["s", "repaired", 2, 3]
+    assert rows(api, "lake.db.s") == [[1, 1], [2, 2]]
+    api.sql("UPDATE t SET n = 7")
+    assert api.sql("VERIFY SINK s")[0][1] == "equal"
+    assert rows(api, "lake.db.s") == [[1, 7], [2, 7]]
 
 
 def test_other_users_reach_tables_only_through_the_definitions_of_admins(api):

@@ -1,7 +1,7 @@
 """Transfers and schema changes in a database that a source mirrors, while everything fails.
 
-Ten views must agree with each other at every read, and with the database at the end. SOURCE_FAULTS
-sets the number of faults, and SEED repeats their sequence.
+Ten views must agree with each other at every read, and with the database at the end. VERIFY must
+find nothing. SOURCE_FAULTS sets the number of faults, and SEED repeats their sequence.
 """
 
 import itertools
@@ -109,6 +109,13 @@ class Bank:
             while not has_ended.wait(random.uniform(1, 4)):
                 self.change_schema(session)
 
+    def verify(self, has_ended: Event) -> None:
+        objects = [it for view in VIEWS for it in ("SOURCE shop", f"MATERIALIZED VIEW {view}")]
+        with closing(Session(self.database)) as session:
+            while not has_ended.wait(2):
+                rows = session.attempt(f"VERIFY {random.choice(objects)}") or []
+                assert {row[1] for row in rows} <= {"equal", "cannot be verified"}, rows
+
     def watch(self, has_ended: Event) -> None:
         with closing(Session(self.database)) as session:
             seen = 0
@@ -163,7 +170,7 @@ def run_transfers(upstream: Upstream, rainstorm: Rainstorm) -> None:
             connection.execute(f"CREATE MATERIALIZED VIEW {view} {freshness} AS {query}")
     bank, faults = Bank(upstream, database), Faults(database, SEED)
     own_faults = iter(schedule(faults.random, upstream.faults, FAULTS and FAULTS // 2))
-    with running(bank.write, bank.write, bank.migrate, bank.watch) as has_ended:
+    with running(bank.write, bank.write, bank.migrate, bank.watch, bank.verify) as has_ended:
 
         def pause() -> None:
             # Half of the faults of the cluster hit while the source recovers from the database's.
