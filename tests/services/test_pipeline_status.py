@@ -113,7 +113,7 @@ def test_the_error_of_a_source_is_kept(rainstorm: Rainstorm, postgres: Postgres)
     assert (source["kind"], source.get("error")) == ("source", None)
     assert source["last_error"]
 
-    postgres.sql("ALTER TABLE items DROP COLUMN n; INSERT INTO items VALUES (2)")
+    postgres.sql("DROP TABLE items")
     wait_until_stored(rainstorm, "table 'shop.items' has stopped")
     assert pipelines(rainstorm)["shop"]["error"].startswith("table 'shop.items' has stopped")
     rainstorm.sql("DROP SOURCE shop")
