@@ -110,7 +110,7 @@ fn warn(notes: &Notes, used: Use) {
                 _ => continue,
             },
             Kind::Trimmed if used == Use::Padding => {
-                "lacks the spaces that pad a char(n); apply rpad() to it, or rtrim() to the other value".to_owned()
+                "lacks the spaces that pad a char(n); apply rpad() to it, or remove a constant's trailing spaces".to_owned()
             }
             Kind::Number | Kind::Trimmed => continue,
         };

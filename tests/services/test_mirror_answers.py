@@ -42,6 +42,7 @@ def test_native_types_behave_as_in_postgres_and_others_warn(postgres, pg):
         "SELECT COUNT(DISTINCT j), COUNT(DISTINCT i) FROM shop.t",
         "SELECT id FROM shop.t WHERE i > INTERVAL '3' HOUR",
         "SELECT id FROM shop.t WHERE c = 'ab' AND c LIKE 'a%'",
+        "SELECT id FROM shop.t WHERE rpad(c, 5) LIKE 'ab %'",
         "SELECT id FROM shop.t ORDER BY m LIMIT 1",
         "SELECT SUM(d), SUM(w) FROM shop.t",
         "SELECT id FROM shop.t WHERE s = 'small'",

@@ -37,6 +37,26 @@ def test_changes_that_the_log_lacks_are_found_and_repaired(mysql, rainstorm):
         assert mirror.sql(LAST.format("shop")) == [("equal", 0)]
 
 
+def test_a_mirror_of_postgres_is_repaired_and_a_broken_view_is_not_compared(postgres, rainstorm):
+    postgres.sql("""CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
+        ALTER TABLE t ADD n int DEFAULT 5; CREATE TABLE out (LIKE t INCLUDING ALL)""")
+    with closing(Mirrored(postgres, rainstorm)) as mirror:
+        mirror.create("TABLES (t)")
+        # This changes the value in the old row, and the log has no change of that row.
+        postgres.sql("""UPDATE pg_attribute SET attmissingval = array_in('{6}', 'int4'::regtype, -1)
+            WHERE attrelid = 't'::regclass AND attname = 'n'""")
+        assert "missing: id = 1, n = 6" in mirror.verify("SOURCE shop REPAIR")["shop.t"]
+        assert mirror.sql("SELECT * FROM shop.t") == [(1, 6)]
+
+        mirror.sql("CREATE MATERIALIZED VIEW v AS SELECT * FROM shop.t")
+        mirror.sql("CREATE MATERIALIZED VIEW w AS SELECT n FROM shop.t")
+        mirror.sql(f"CREATE SINK s FROM v {postgres.jdbc('out')}")
+        postgres.sql("ALTER TABLE t RENAME n TO m")
+        assert "sink 's'" in mirror.error("FLUSH SOURCE shop")
+        mirror.sql("CREATE OR REPLACE MATERIALIZED VIEW w AS SELECT m FROM shop.t")
+        assert mirror.verify("MATERIALIZED VIEW v")["v"].startswith("cannot be verified")
+
+
 def test_a_sink_deletes_other_rows_only_to_repair(postgres, rainstorm):
     postgres.sql("CREATE TABLE out (id int PRIMARY KEY, x float8); INSERT INTO out VALUES (9, 9)")
     with closing(Mirrored(postgres, rainstorm)) as cluster:
