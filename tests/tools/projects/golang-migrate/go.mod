@@ -1,0 +1,8 @@
+module blog
+
+go 1.25
+
+require (
+	github.com/golang-migrate/migrate/v4 v4.20.1
+	github.com/lib/pq v1.12.3
+)

@@ -1,0 +1,6 @@
+ALTER TABLE authors ADD COLUMN nickname varchar(30);
+ALTER TABLE posts DROP CONSTRAINT one_title;
+ALTER TABLE posts ALTER COLUMN body SET NOT NULL, ALTER COLUMN price DROP NOT NULL;
+ALTER TABLE posts ALTER COLUMN title TYPE varchar(100);
+ALTER TABLE authors RENAME COLUMN full_name TO name;
+ALTER TABLE posts DROP COLUMN views;

@@ -1,0 +1,6 @@
+ALTER TABLE posts ADD COLUMN views integer NOT NULL DEFAULT 0;
+ALTER TABLE authors RENAME COLUMN name TO full_name;
+ALTER TABLE posts ALTER COLUMN title TYPE varchar(200);
+ALTER TABLE posts ALTER COLUMN body DROP NOT NULL, ALTER COLUMN price SET NOT NULL;
+ALTER TABLE posts ADD CONSTRAINT one_title UNIQUE (author_id, title);
+ALTER TABLE authors DROP COLUMN nickname;
