@@ -4,6 +4,7 @@ use arrow::datatypes::Field;
 
 const NAME: &str = "postgres.name";
 const TYPE: &str = "postgres.type";
+const LENGTH: &str = "postgres.length";
 
 /// A type that shares its Arrow type with another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +19,12 @@ pub enum LabelledType {
     Varchar,
     /// A decimal that is shown without trailing zeros.
     Numeric,
+    /// A 64-bit integer that is the id of an object in the catalog.
+    Oid,
+    /// A string that is the name of such an object.
+    Name,
+    /// A string of at most one byte, which PostgreSQL calls `"char"`.
+    Char,
 }
 
 impl LabelledType {
@@ -30,6 +37,9 @@ impl LabelledType {
             Self::Jsonb => "JSONB",
             Self::Varchar => "VARCHAR",
             Self::Numeric => "NUMERIC",
+            Self::Oid => "OID",
+            Self::Name => "NAME",
+            Self::Char => "CHAR",
         }
     }
 }
@@ -41,17 +51,22 @@ pub struct Label {
     pub name: Option<String>,
     /// The type of the column, or of its elements if it is an array.
     pub element: Option<LabelledType>,
+    /// The declared length of a `varchar`.
+    pub length: Option<usize>,
 }
 
 impl Label {
     /// Reads the label of a field.
     #[must_use]
     pub fn of(field: &Field) -> Self {
-        use LabelledType::{Json, Jsonb, Numeric, Uuid, Varchar};
+        use LabelledType::{Char, Json, Jsonb, Name, Numeric, Oid, Uuid, Varchar};
         let element = field.metadata().get(TYPE).and_then(|name| {
-            [Uuid, Json, Jsonb, Varchar, Numeric].into_iter().find(|known| known.name() == name)
+            [Uuid, Json, Jsonb, Varchar, Numeric, Oid, Name, Char]
+                .into_iter()
+                .find(|known| known.name() == name)
         });
-        Self { name: field.metadata().get(NAME).cloned(), element }
+        let length = field.metadata().get(LENGTH).and_then(|length| length.parse().ok());
+        Self { name: field.metadata().get(NAME).cloned(), element, length }
     }
 
     /// Returns a field with this label.
@@ -60,7 +75,8 @@ impl Label {
         let mut field = field.clone();
         let name = self.name.clone().map(|name| (NAME.to_owned(), name));
         let element = self.element.map(|element| (TYPE.to_owned(), element.name().to_owned()));
-        field.metadata_mut().extend(name.into_iter().chain(element));
+        let length = self.length.map(|length| (LENGTH.to_owned(), length.to_string()));
+        field.metadata_mut().extend(name.into_iter().chain(element).chain(length));
         field
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             None => Ok(Some(row.text(0).as_bytes().to_vec())),
         }),
         strict("postgres_fit", &[Text, Int], fit),
+        strict("postgres_enum", &[Text, Texts, Text], enum_position),
         strict("postgres_byte_length", &[Bytes], |row| Ok(Some(row.bytes(0).len() as i64))),
         strict("postgres_encode", &[Bytes, Text], encode),
         strict("postgres_decode", &[Text, Text], |row| {
@@ -173,4 +174,13 @@ fn pretty_size(bytes: i64) -> String {
         (halves, units) = (halves / 1024, &units[1..]);
     }
     format!("{} {}", i64::midpoint(halves, halves.signum()), units[0])
+}
+
+/// Returns the position of a label among those of the enum type that the last argument names.
+fn enum_position(row: Row<'_>) -> Result<Option<i64>> {
+    let (label, name) = (row.text(0), row.text(2));
+    let Some(position) = row.texts(1).into_iter().position(|known| known == Some(label)) else {
+        return exec_err!("invalid input value for enum {name}: '{label:.100}'");
+    };
+    Ok(Some(position as i64 + 1))
 }
