@@ -73,6 +73,27 @@ pub enum SqlErrorCode {
     /// The memory limit has no room for a long statement. Users see it as an invalid statement.
     #[doc(hidden)]
     OutOfMemory,
+    /// A type, a constraint or a setting does not exist. Users see it as an invalid statement.
+    #[doc(hidden)]
+    UnknownObject,
+    /// A type or a constraint exists already. Users see it as [`Self::Exists`].
+    #[doc(hidden)]
+    ObjectExists,
+    /// A column exists already. Users see it as [`Self::Exists`].
+    #[doc(hidden)]
+    ColumnExists,
+    /// A function exists already. Users see it as [`Self::Exists`].
+    #[doc(hidden)]
+    FunctionExists,
+    /// An object is of another kind than the statement needs. Users see it as an invalid statement.
+    #[doc(hidden)]
+    WrongKind,
+    /// The parts of a table's definition contradict each other. Users see it as an invalid statement.
+    #[doc(hidden)]
+    InvalidDefinition,
+    /// A foreign key refers to columns that are not unique. Users see it as an invalid statement.
+    #[doc(hidden)]
+    InvalidForeignKey,
 }
 
 impl SqlErrorCode {
@@ -98,8 +119,17 @@ impl SqlErrorCode {
             | Self::UnknownRole
             | Self::HasDependents
             | Self::OutOfMemory
+            | Self::UnknownObject
+            | Self::WrongKind
+            | Self::InvalidDefinition
+            | Self::InvalidForeignKey
             | Self::NoTransaction => "invalid_statement",
-            Self::Exists | Self::SchemaExists | Self::RoleExists => "exists",
+            Self::Exists
+            | Self::SchemaExists
+            | Self::RoleExists
+            | Self::ObjectExists
+            | Self::ColumnExists
+            | Self::FunctionExists => "exists",
             Self::Internal => "internal",
             Self::Cancelled => "cancelled",
             Self::PermissionDenied => "permission_denied",

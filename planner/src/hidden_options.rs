@@ -80,6 +80,8 @@ impl Hidden {
             self.take("mirror")?.map(TableKind::Mirror),
             self.take("catalog")?.map(TableKind::Catalog),
             self.take("output of")?.map(TableKind::ViewOutput),
+            self.take("sequence")?.map(TableKind::Sequence),
+            self.take("enum")?.map(TableKind::Enum),
         ];
         Ok(kinds.into_iter().flatten().next().unwrap_or_default())
     }
@@ -132,6 +134,7 @@ pub(crate) fn decode(table: &mut TableDefinition) -> Result<(), String> {
     hidden.read("pins", &mut attributes.pins)?;
     hidden.read("visible columns", &mut attributes.visible_columns)?;
     hidden.read("predecessor", &mut attributes.predecessor)?;
+    hidden.read("declarations", &mut attributes.declarations)?;
     table.kind = with_parsed_types(hidden.kind()?)?;
     hidden.0.keys().next().map_or(Ok(()), |key| Err(unreadable("an attribute", key)))
 }
@@ -146,6 +149,9 @@ pub(crate) fn encode(table: &TableDefinition) -> TableDefinition {
     hidden.write("pins", &attributes.pins);
     hidden.write("visible columns", &attributes.visible_columns);
     hidden.write("predecessor", &attributes.predecessor);
+    if table.temporary || table.needs_declarations() {
+        hidden.write("declarations", &attributes.declarations);
+    }
     if let Some(view) = table.view() {
         hidden.0.insert(QUERY.to_owned(), view.query.clone());
         hidden.0.insert(RECORD.to_owned(), json!(view.record).to_string());
@@ -165,6 +171,8 @@ pub(crate) fn encode(table: &TableDefinition) -> TableDefinition {
         TableKind::Mirror(mirror) => hidden.put("mirror", mirror),
         TableKind::Catalog(tables) => hidden.put("catalog", tables),
         TableKind::ViewOutput(view) => hidden.put("output of", view),
+        TableKind::Sequence(sequence) => hidden.put("sequence", sequence),
+        TableKind::Enum(labels) => hidden.put("enum", labels),
     }
     let (attributes, kind) = (Attributes::default(), TableKind::Plain);
     TableDefinition { options: hidden.0, attributes, kind, ..table.clone() }

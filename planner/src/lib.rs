@@ -70,6 +70,9 @@ mod options;
 mod parameters;
 mod parse;
 pub mod passwords;
+#[doc(hidden)]
+pub mod pg_catalog;
+mod pg_schema;
 mod planner;
 pub mod prepared;
 mod privileges;

@@ -182,6 +182,11 @@ pub enum TransactionCommand {
 pub enum TransactionStep {
     /// Opens it.
     Begin(Transaction),
+    /// Says that the script changes a definition together with rows, but is in no transaction. The leader
+    /// begins one, and plans it again.
+    Required,
+    /// Gives the second sequence the state of the first.
+    CopySequence(Box<[crate::pg_schema::SequenceFile; 2]>),
     /// Changes its isolation level.
     SetIsolation(Isolation),
     /// Notes that a statement has changed a definition, which no rollback undoes.

@@ -10,6 +10,7 @@ use rainstorm_catalog::{Index, TableDefinition, Uniqueness};
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::BatchQuery;
 
+use crate::pg_schema::SequenceFile;
 use crate::prepared::insert::ValuesPlan;
 
 /// What a statement does with the rows of its table.
@@ -56,6 +57,17 @@ pub enum OnLocked {
     Fail,
     /// SKIP LOCKED.
     Skip,
+}
+
+/// Why a statement writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// It has been asked to.
+    Statement,
+    /// It brings the rows into line with a new definition, and must commit together with that.
+    Alteration,
+    /// It fails if a row violates a new constraint, and commits nothing.
+    Validation,
 }
 
 /// An index in which no two rows have the same values.
@@ -107,6 +119,10 @@ pub struct WritePlan {
     pub on_locked: OnLocked,
     /// The identity columns in which NULL stands for the next value, as indices.
     pub generated: Vec<usize>,
+    /// The sequence of each of those.
+    pub sequences: Vec<SequenceFile>,
+    /// Why it writes.
+    pub purpose: Purpose,
     /// The rows of an INSERT, with the table's columns. If an INSERT has none, the next step is a
     /// bounded job that returns them.
     pub source: Option<Arc<BatchQuery>>,
@@ -151,6 +167,13 @@ impl WithPart {
 }
 
 impl WritePlan {
+    /// Makes NULL stand for the next value in these identity columns.
+    pub(crate) fn generate(&mut self, table: &TableDefinition, columns: &[String]) {
+        self.generated = table.physical_indices(columns);
+        let sequences = columns.iter().filter_map(|column| table.sequence_of(column));
+        self.sequences = sequences.map(|sequence| SequenceFile::of(table, &sequence)).collect();
+    }
+
     /// Returns whether the next step returns its rows.
     pub fn has_job(&self) -> bool {
         self.source.is_none()

@@ -84,7 +84,7 @@ def test_a_dump_restores_in_postgresql(url, postgres):
     with pytest.raises(AssertionError, match="rows have no end"):
         run("pg_dump", url)
     dump = run("pg_dump", "--no-owner", "--verbose", "--exclude-table-data=ticks", url)
-    assert "lacks the identity of columns" in dump.stderr
+    assert "this dump leaves out functions" in dump.stdout
     for selection in ("--table=plain", '--schema="Shop"'):
         assert run("pg_dump", selection, url).stdout.count("CREATE TABLE") == 1
     postgres.sql("CREATE ROLE staff")
@@ -106,3 +106,24 @@ def test_a_dump_restores_in_postgresql(url, postgres):
             copy.execute(insert, [1, 1])
         with pytest.raises(psycopg.errors.CheckViolation):
             copy.execute(insert, [4, 0])
+
+
+def test_rainstorm_restores_its_dump_of_a_migrated_schema(url):
+    run("pgbench", "--initialize", "--init-steps=dtpf", url)
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute("""
+            CREATE TYPE mood AS ENUM ('sad', 'happy');
+            CREATE TABLE people (id int GENERATED ALWAYS AS IDENTITY (START WITH 5) PRIMARY KEY,
+              number serial, state mood DEFAULT 'sad', name varchar(9) UNIQUE CHECK (name <> ''));
+            CREATE INDEX ON people (state);
+            CREATE VIEW names AS SELECT name FROM people;
+            INSERT INTO people (name) VALUES ('Ann')""")
+        before = run("pg_dump", url).stdout
+        connection.execute("""
+            DROP VIEW names; DROP TABLE people; DROP TYPE mood;
+            DROP TABLE pgbench_accounts, pgbench_branches, pgbench_history, pgbench_tellers""")
+        run("psql", "-X", "-v", "ON_ERROR_STOP=1", url, input=before)
+        after = run("pg_dump", url).stdout
+        assert after.count("ADD CONSTRAINT") == before.count("ADD CONSTRAINT") == 10
+        insert = "INSERT INTO people (name) VALUES ('Bob') RETURNING id, number, state"
+        assert connection.execute(insert).fetchall() == [(6, 2, "sad")]

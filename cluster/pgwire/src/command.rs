@@ -163,17 +163,44 @@ impl Parser<'_> {
         if self.accept("TRANSACTION") || self.accept("CHARACTERISTICS") {
             return Ok(Some(self.control(Control::Set)));
         }
+        // Every constraint is checked at once, or never.
+        if self.accept("CONSTRAINTS") {
+            return Ok(Some(Command::Accepted("SET CONSTRAINTS")));
+        }
         let Some(name) = self.setting() else { return Ok(None) };
         let set = if is_local { Command::SetLocal } else { Command::Set };
         let _ = self.accept("TO") || self.accept_token(&Token::Eq);
         if self.accept("DEFAULT") || self.accept("LOCAL") {
             return self.end(set(name, None)).map(Some);
         }
+        if name == settings::TIME_ZONE && self.accept("INTERVAL") {
+            return Ok(Some(set(name, Some(self.offset_hours()?.to_string()))));
+        }
         let part = |token: &&Token| match token {
             Token::Comma => ", ".to_owned(),
             token => text_of(token).unwrap_or_else(|| token.to_string()),
         };
         Ok(Some(set(name, Some(self.tokens[self.next..].iter().map(part).collect()))))
+    }
+
+    /// Parses the rest of `INTERVAL '+02:00' HOUR TO MINUTE`, or of `INTERVAL '2 hours'`.
+    fn offset_hours(&mut self) -> Result<f64> {
+        let text = self.string()?.to_lowercase();
+        if self.accept("HOUR") && self.accept("TO") {
+            self.expect("MINUTE")?;
+        }
+        let number = text.trim_end_matches("hours").trim_end_matches("hour").trim();
+        let parts: Option<Vec<f64>> = number.split(':').map(|part| part.parse().ok()).collect();
+        match parts.as_deref() {
+            Some([hours]) => self.end(*hours),
+            Some([hours, minutes] | [hours, minutes, 0.0]) => {
+                self.end(hours + minutes.copysign(*hours) / 60.0)
+            }
+            _ => Err(StatementError::new(
+                sql_state::INVALID_PARAMETER_VALUE,
+                format!("'{text}' is not an offset in hours and minutes"),
+            )),
+        }
     }
 
     /// Parses the name of a setting of PostgreSQL, if one is next.

@@ -9,6 +9,7 @@ use super::backends::Backend;
 use super::client::{Client, Following};
 use super::command::Command;
 use super::cursor::Layout;
+use super::errors::as_in_postgres;
 use super::extended::Extended;
 use super::wire::{Reader, violation};
 
@@ -76,7 +77,11 @@ impl Connection {
                 if error.state == sql_state::ADMIN_SHUTDOWN {
                     break error;
                 }
-                client.out.error(&error);
+                client.out.error(&if client.session.is_postgres() {
+                    as_in_postgres(error)
+                } else {
+                    error
+                });
                 Box::pin(client.fail()).await;
                 is_skipping = !ends_cycle;
             }

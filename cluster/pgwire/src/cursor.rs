@@ -144,7 +144,7 @@ impl Layout {
 
     pub(super) fn describe(&self, columns: &Columns, out: &mut Writer) -> Result<()> {
         let fields = columns.schema.fields().iter().zip(&self.0).map(|(field, (of, is_binary))| {
-            let (name, modifier) = (c_string(&shown_name(field)), of.modifier(field.data_type()));
+            let (name, modifier) = (c_string(&shown_name(field)), of.modifier(field));
             FieldDescription::new(name, 0, 0, of.oid(), of.size(), modifier, i16::from(*is_binary))
         });
         out.send(&RowDescription::new(fields.collect()))

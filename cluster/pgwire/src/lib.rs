@@ -6,19 +6,19 @@
 //! - `startup`: admits a client; `handshake`: TLS; `login`: its password
 //! - `connection`, `extended`: the simple and the extended query protocol
 //! - `client`: runs a `command` in the client's session
-//! - `catalog`: answers queries of `pg_catalog` and `information_schema`
+//! - `errors`: PostgreSQL's codes and details, by which tools decide
 //! - `settings`: the settings of PostgreSQL that drivers send
 //! - `cursor`, `copy`: send the rows of a result
 //! - `value`: types, and the text and binary forms of their values
 //! - `wire`: the socket; `backends`: the open connections, for cancel requests
 
 mod backends;
-mod catalog;
 mod client;
 mod command;
 mod connection;
 mod copy;
 mod cursor;
+mod errors;
 mod extended;
 mod handshake;
 mod login;

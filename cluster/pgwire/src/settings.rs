@@ -1,95 +1,34 @@
-//! The settings of PostgreSQL that drivers send and read.
-//!
-//! Some of them stand for settings of the session. The others are either fixed, or are stored and
-//! have no effect.
+//! A connection's values of the settings of PostgreSQL, which the planner lists.
 
+use rainstorm_planner::pg_catalog::settings::Effect::{Alias, Fixed, Lenient, Stored};
+use rainstorm_planner::pg_catalog::settings::{
+    self, DEFAULT_READ_ONLY, KNOWN, Known, REPORTED, VARIABLE_PREFIX, ZONE_KEY, find,
+    opposite_offset,
+};
+pub(super) use rainstorm_planner::pg_catalog::settings::{ISOLATION, TIME_ZONE};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
 use rainstorm_core::time::Zone;
-use rainstorm_planner::prepared::parse_boolean;
+use rainstorm_planner::prepared::{StatementText, parse_boolean};
 use rainstorm_sql_service::service::error::{Result, StatementError};
-use rainstorm_sql_service::service::session::{SEARCH_PATH, Session};
+use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 
 use super::wire::{Writer, c_string};
 
-pub(super) const TIME_ZONE: &str = "TimeZone";
-pub(super) const ISOLATION: &str = "transaction_isolation";
-const READ_ONLY: &str = "transaction_read_only";
-const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
-const ZONE_KEY: &str = "table.local-time-zone";
-
-/// What SET does.
-#[derive(Clone, Copy)]
-enum Effect {
-    /// It changes this setting of the session.
-    Alias(&'static str),
-    /// Like `Alias`. In a dialect without transactions, it also accepts values that the session refuses.
-    Lenient(&'static str),
-    /// It succeeds only if the value begins with one of these, ignoring case.
-    Fixed(&'static [&'static str]),
-    Stored,
-}
-
-use Effect::{Alias, Fixed, Lenient, Stored};
-
-/// Each setting's name, default and effect. Clients are told the first [`REPORTED`] of them.
-const KNOWN: [(&str, &str, Effect); 29] = [
-    ("application_name", "", Stored),
-    ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
-    ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
-    ("integer_datetimes", "on", Fixed(&[])),
-    ("IntervalStyle", "postgres", Fixed(&["postgres"])),
-    ("server_encoding", "UTF8", Fixed(&[])),
-    ("server_version", concat!("15.0 (Rainstorm ", env!("CARGO_PKG_VERSION"), ")"), Fixed(&[])),
-    ("standard_conforming_strings", "on", Fixed(&["on", "true"])),
-    (TIME_ZONE, "UTC", Alias(ZONE_KEY)),
-    ("bytea_output", "hex", Fixed(&["hex"])),
-    ("check_function_bodies", "on", Stored),
-    ("client_min_messages", "notice", Stored),
-    ("default_table_access_method", "heap", Fixed(&["heap"])),
-    ("default_tablespace", "", Stored),
-    ("default_transaction_isolation", "read committed", Lenient("transaction.isolation")),
-    (DEFAULT_READ_ONLY, "off", Alias("transaction.read-only")),
-    ("extra_float_digits", "1", Stored),
-    ("idle_in_transaction_session_timeout", "10min", Lenient("transaction.idle-timeout")),
-    ("jit", "off", Stored),
-    ("lock_timeout", "0", Lenient("transaction.lock-timeout")),
-    ("max_identifier_length", "63", Fixed(&[])),
-    ("row_security", "on", Stored),
-    (SEARCH_PATH, "public", Alias(SEARCH_PATH)),
-    ("server_version_num", "150000", Fixed(&[])),
-    ("statement_timeout", "0", Alias("statement-timeout")),
-    ("synchronize_seqscans", "off", Stored),
-    ("xmloption", "content", Stored),
-    (ISOLATION, "read committed", Stored),
-    (READ_ONLY, "off", Fixed(&["off", "false"])),
-];
-const REPORTED: usize = 9;
+/// The setting of SET ROLE.
+const ROLE: &str = "role";
 
 /// Returns the usual spelling of a setting's name, if it is one of PostgreSQL's.
 pub(super) fn known(name: &str) -> Option<&'static str> {
     find(name).map(|(name, ..)| name)
 }
 
-/// Returns the value that a setting has unless it is set.
-pub(super) fn default_of(name: &str) -> Option<&'static str> {
-    find(name).map(|(_, default, _)| default)
-}
-
-fn find(name: &str) -> Option<(&'static str, &'static str, Effect)> {
-    KNOWN.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(name))
-}
-
 /// The settings of one client.
 #[derive(Default)]
 pub(super) struct Settings {
-    /// The name under which it has connected, in lower case.
-    pub(super) user: String,
-    /// The number by which it cancels its statements.
-    pub(super) backend: i32,
     /// The values from the startup message, which RESET returns to.
     defaults: BTreeMap<String, String>,
     stored: BTreeMap<&'static str, String>,
@@ -102,33 +41,18 @@ impl Settings {
         find(name).map(|known| self.value(session, known).into_owned()).unwrap_or_default()
     }
 
-    fn value<'a>(
-        &'a self,
-        session: &'a Session,
-        (name, default, effect): (&'static str, &'static str, Effect),
-    ) -> Cow<'a, str> {
-        let stored = || self.stored.get(name).map(String::as_str);
-        let value = match effect {
-            _ if name == ISOLATION && session.is_postgres() => {
-                let open = session.transaction().map(|open| open.isolation.name());
-                open.or(session.setting("transaction.isolation"))
-            }
-            _ if name == READ_ONLY || name == DEFAULT_READ_ONLY => {
-                let open = session.transaction().filter(|_| name == READ_ONLY);
-                let by_default =
-                    || session.setting("transaction.read-only").and_then(parse_boolean);
-                open.map(|open| open.is_read_only)
-                    .or_else(by_default)
-                    .filter(|it| *it)
-                    .map(|_| "on")
-            }
-            Alias(key) => session.setting(key),
-            Lenient(key) => stored().or(session.setting(key)),
-            Fixed(_) | Stored => stored(),
-        };
-        let value = value.unwrap_or(default);
-        let opposite = if name == TIME_ZONE { opposite_offset(value) } else { None };
-        opposite.map_or(Cow::Borrowed(value), Cow::Owned)
+    fn value<'a>(&'a self, session: &'a Session, known: Known) -> Cow<'a, str> {
+        settings::value(known, &self.stored, &|key| session.setting(key))
+    }
+
+    /// Refuses an unbounded COPY of `pg_dump`, which would wait for its end.
+    pub(super) fn check_unbounded_copy(&self) -> Result<()> {
+        if !settings::is_dump(&self.stored) {
+            return Ok(());
+        }
+        let error =
+            StatementError::new(sql_state::FEATURE_NOT_SUPPORTED, "the table's rows have no end");
+        Err(error.with_hint("leave them out with --exclude-table-data or --exclude-table"))
     }
 
     /// Returns the value that restores a setting, which is `None` if it has not been set.
@@ -142,11 +66,6 @@ impl Settings {
 
     pub(super) fn zone(session: &Session) -> Zone {
         session.setting(ZONE_KEY).and_then(|name| name.parse().ok()).unwrap_or_default()
-    }
-
-    /// Returns the name and the value of every setting.
-    pub(super) fn all(&self, session: &Session) -> Vec<(&'static str, String)> {
-        KNOWN.iter().map(|(name, ..)| (*name, self.get(session, name))).collect()
     }
 
     /// Applies a setting of the startup message, which may also be one of Rainstorm's.
@@ -172,6 +91,16 @@ impl Settings {
         };
         let value = value.or(self.defaults.get(name).map(String::as_str));
         match (effect, value) {
+            // The planner checks that the user may have the role.
+            (Alias(_), Some(role)) if name == ROLE => {
+                for statement in
+                    StatementText::split(&format!("SET '{ROLE}' = '{}'", role.replace('\'', "''")))?
+                {
+                    Box::pin(session.execute(&statement, &[]))
+                        .await
+                        .map_err(|error| StatementError { position: None, ..error })?;
+                }
+            }
             (Alias(key), value) if name == TIME_ZONE => {
                 session.set(key, value.map(zone_name).as_deref()).await?;
             }
@@ -200,12 +129,18 @@ impl Settings {
             (Stored, Some(value)) => drop(self.stored.insert(name, value.to_owned())),
             (Fixed(_) | Stored, _) => drop(self.stored.remove(name)),
         }
+        session.set_variable(
+            format!("{VARIABLE_PREFIX}{name}"),
+            self.stored.get(name).map(String::as_str),
+        );
         Ok(())
     }
 
     /// Gives a new session the settings of the startup message.
     pub(super) async fn reset_all(&mut self, session: &mut Session) -> Result<()> {
-        self.stored.clear();
+        for name in std::mem::take(&mut self.stored).keys() {
+            session.set_variable(format!("{VARIABLE_PREFIX}{name}"), None);
+        }
         for (name, value) in self.defaults.clone() {
             self.set(session, &name, Some(&value)).await?;
         }
@@ -228,19 +163,16 @@ impl Settings {
 /// Converts the name of a zone. In PostgreSQL, `GMT+05:00` and `+05:00` lie west of Greenwich, but a
 /// number counts the hours to the east.
 fn zone_name(name: &str) -> String {
-    match name.parse::<i8>() {
-        Ok(hours) => format!("{hours:+}"),
-        Err(_) => opposite_offset(name).unwrap_or_else(|| name.to_owned()),
-    }
-}
-
-/// Returns the name of a fixed offset with the other sign, or `None` for a region.
-fn opposite_offset(name: &str) -> Option<String> {
-    let name = name.to_ascii_uppercase();
-    let offset = ["GMT", "UTC", "UT"].iter().find_map(|prefix| name.strip_prefix(prefix));
-    match offset.unwrap_or(&name).split_at_checked(1)? {
-        ("+", hours) => Some(format!("GMT-{hours}")),
-        ("-", hours) => Some(format!("GMT+{hours}")),
-        _ => None,
+    match name.parse::<f64>() {
+        Ok(hours) if hours.is_finite() => {
+            let (sign, minutes) =
+                (if hours < 0.0 { '-' } else { '+' }, (hours.abs() * 60.0).round() as u32);
+            if minutes % 60 == 0 {
+                format!("{sign}{}", minutes / 60)
+            } else {
+                format!("GMT{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+            }
+        }
+        _ => opposite_offset(name).unwrap_or_else(|| name.to_owned()),
     }
 }

@@ -10,6 +10,7 @@ use pgwire::messages::startup::{
 use rainstorm_core::semantics::Dialect;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
+use rainstorm_planner::pg_catalog::CONNECTED_AS;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::service::login::login_of;
@@ -129,7 +130,9 @@ impl Admission {
         }
         for (name, value) in &startup.parameters {
             match name.as_str() {
-                "user" => client.settings.user = value.to_lowercase(),
+                "user" => client
+                    .session
+                    .set_variable(CONNECTED_AS.to_owned(), Some(&value.to_lowercase())),
                 "database" => {}
                 "options" => {
                     for (name, value) in options(value)? {
@@ -140,7 +143,7 @@ impl Admission {
                 _ => client.settings.set_default(&mut client.session, name, value).await?,
             }
         }
-        client.settings.backend = backend.key.0;
+
         client.out.send(&Authentication::Ok)?;
         client.out.send(&BackendKeyData::new(backend.key.0, SecretKey::I32(backend.key.1)))?;
         client.ready().await?;

@@ -47,7 +47,7 @@ const PLAIN_PROPERTIES: [&str; 22] = [
 /// The beginnings of the options that say how a table is read, and not where from or as whom.
 const HINTS: [&str; 5] = ["monitor-interval", "streaming", "scan.", "source.", "sink.parallelism"];
 /// The beginnings of the settings that name no place and no credentials.
-const SETTINGS: [&str; 14] = [
+const SETTINGS: [&str; 15] = [
     "execution.buffer-timeout",
     "execution.checkpointing.interval",
     "execution.checkpointing.tolerable-",
@@ -57,6 +57,7 @@ const SETTINGS: [&str; 14] = [
     "pipeline.",
     "read.",
     "restart-strategy.",
+    "role",
     "search_path",
     "state.memory-budget",
     "statement-timeout",

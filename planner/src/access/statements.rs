@@ -11,6 +11,7 @@ use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, only_admins};
 use crate::error::SqlError;
 use crate::settings::Settings;
+use crate::syntax::{Action, ColumnAction};
 use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
     PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName, Verb,
@@ -157,8 +158,18 @@ impl Rights<'_> {
     }
 
     fn check_write(self, write: &Write) -> Checked {
-        let Write { verb, with, table, alias: _, assignments, from, filter, returning, locked } =
-            write;
+        let Write {
+            verb,
+            with,
+            table,
+            alias: _,
+            assignments,
+            from,
+            filter,
+            returning,
+            locked,
+            overrides_identity: _,
+        } = write;
         match verb {
             Verb::Insert(insert, _) => self.check_insert(insert)?,
             Verb::Delete if locked.is_none() => self.check_privilege(table, Privilege::Delete)?,
@@ -232,6 +243,8 @@ impl Rights<'_> {
                 check_tables(&statement.with).and_then(|()| check_tables(&statement.query))
             }
             TableCommand::Comment { relation, .. } => self.check_owns(relation),
+            // The changes to the catalog are checked afterwards, and the statements in it one by one.
+            TableCommand::Object(_) => Ok(()),
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }
     }
@@ -244,10 +257,7 @@ impl Rights<'_> {
             ViewCommand::Alter(view, _) => self.check_owns(&view.name),
             // The changes to the catalog are checked afterwards.
             ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
-            ViewCommand::Index(
-                IndexCommand::Create { relation, .. }
-                | IndexCommand::DropConstraint { relation, .. },
-            ) => self.check_owns(relation),
+            ViewCommand::Index(IndexCommand::Create { relation, .. }) => self.check_owns(relation),
             ViewCommand::Pipeline(command) => self.check_pipeline_command(command),
             ViewCommand::Subscribe(view) => self.check_privilege(view, Privilege::Select),
             ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))
@@ -313,6 +323,17 @@ impl Rights<'_> {
         match alteration {
             Alteration::Add(columns, watermark) => check_columns(columns, watermark.as_ref()),
             Alteration::ModifyWatermark(_, expr) => check_tables(expr),
+            Alteration::Actions(actions) => actions.iter().try_for_each(|action| match action {
+                Action::Add { elements, .. } => {
+                    check_columns(&elements.columns, elements.watermark.as_ref())
+                }
+                Action::AlterColumn(_, action)
+                    if let ColumnAction::SetType { using, .. } = &**action =>
+                {
+                    check_tables(using)
+                }
+                _ => Ok(()),
+            }),
             Alteration::DropWatermark | Alteration::DropColumns(_) | Alteration::Rename(_) => {
                 Ok(())
             }

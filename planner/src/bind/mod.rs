@@ -55,6 +55,7 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
+use rainstorm_catalog::{Relation, RelationKind, ViewDefinition};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::Zone;
 use rainstorm_functions::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
@@ -72,8 +73,6 @@ use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
-use rainstorm_catalog::{Relation, RelationKind, ViewDefinition};
-
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
 use crate::coerce::decimals::DecimalOperations;
 use crate::context::QueryContext;
@@ -444,6 +443,7 @@ impl ContextProvider for Binder<'_> {
             .map(with_new_call_number)
             .or_else(|| self.staged.get(name))
             .or_else(|| self.pinned.get(name))
+            .or_else(|| self.context.session.client.function(name))
     }
 
     fn get_higher_order_meta(&self, _: &str) -> Option<Arc<HigherOrderUDF>> {

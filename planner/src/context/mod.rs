@@ -1,19 +1,19 @@
 //! The state that a session keeps between statements.
 
+pub(crate) mod client;
 mod search_path;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_core::semantics::{Dialect, Semantics};
-use rainstorm_functions::Registry;
-
-pub(crate) use self::search_path::{SearchPath, no_schema};
 use rainstorm_catalog::{
     Catalog, ExternalCatalog, FunctionDefinition, Namespace, Relation, TableDefinition,
     ViewDefinition, full_name,
 };
+use rainstorm_core::semantics::{Dialect, Semantics};
+use rainstorm_functions::Registry;
 
+pub(crate) use self::search_path::{SearchPath, no_schema};
 use crate::privileges::is_visible;
 use crate::settings::Settings;
 use crate::syntax::ObjectKind;
@@ -31,6 +31,8 @@ pub struct Session {
     /// The materialized views that its transaction has created or replaced, by their names. They are read
     /// by running their queries.
     pub uncommitted_views: BTreeMap<String, Arc<TableDefinition>>,
+    /// The client whose statement is being planned.
+    pub client: client::Client,
 }
 
 impl Session {
@@ -38,13 +40,23 @@ impl Session {
     /// equal matches, temporary objects come first, then shared ones, then system tables. Inherited
     /// objects are considered only if none of these matches.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
+        // Both have tables in `information_schema`.
+        let of_postgres = crate::pg_schema::find_table(name);
+        if of_postgres.is_some() && name.contains('.') && self.settings.is_postgres() {
+            return of_postgres;
+        }
         let layers = [&self.temporary, &self.catalog, system_tables()];
         let exact = layers
             .iter()
             .filter_map(|layer| layer.relation(name))
             .find(|relation| relation.name() == name);
         let own = exact.or_else(|| layers.iter().find_map(|layer| layer.relation(name)));
-        own.or_else(|| self.catalog.inherited().relation(name))
+        own.or_else(|| self.catalog.inherited().relation(name)).or(of_postgres)
+    }
+
+    /// Finds a table, view, sequence or type by the parts of its name, which the search path completes.
+    pub(crate) fn named_relation(&self, parts: &[String]) -> Option<&Relation> {
+        self.relation(&SearchPath::of(self, self.client.user_schema()).full_name(parts))
     }
 
     /// Returns a copy in which SQL has another meaning.

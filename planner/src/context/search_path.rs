@@ -44,7 +44,18 @@ impl<'a> SearchPath<'a> {
         }
         let exists = |schema: &&&str| self.session.relation(&full_name(schema, name)).is_some();
         let schemas = self.schemas();
-        self.name_in(schemas.iter().find(exists).unwrap_or(&schemas[0]), name)
+        match schemas.iter().find(exists) {
+            None if crate::pg_schema::find_table(name).is_some() => name.to_owned(),
+            found => self.name_in(found.unwrap_or(&schemas[0]), name),
+        }
+    }
+
+    /// Returns the full name for the parts of one that may have a schema.
+    pub(crate) fn full_name(&self, parts: &[String]) -> String {
+        match parts {
+            [.., schema, name] => full_name(schema, name),
+            _ => self.find(&parts.concat()),
+        }
     }
 
     fn name_in(&self, schema: &str, name: &str) -> String {

@@ -14,9 +14,7 @@ use super::log::check_reads_log;
 use super::{Definer, layer};
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::syntax::{
-    Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, TableOption,
-};
+use crate::syntax::{Alteration, ColumnClause, ColumnClauseKind, CreateTable, TableOption};
 
 /// The formats that find columns by their names.
 const BY_NAME: [&str; 4] = ["parquet", "json", "avro-confluent", "protobuf"];
@@ -46,33 +44,36 @@ impl Definer<'_> {
                 format!("table '{}' would lose its constraints or its defaults", table.name);
             return Err(invalid(span, message).with_help("they need the files that it has").into());
         }
-        let mut after = session.clone();
-        layer(&mut after, table.temporary)
-            .replace_relation(&table.name, Relation::Table(Arc::clone(&altered)));
-        self.check_views([session, &after], &[&table.name], span)?;
-        *session = after;
-        Ok(altered)
+        self.replace_table(session, &altered, span).map(|()| altered)
     }
 
-    fn redefined(
+    /// Gives a table another definition, unless that breaks a plain view.
+    pub(crate) fn replace_table(
+        &self,
+        session: &mut Session,
+        table: &Arc<TableDefinition>,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        let mut after = session.clone();
+        layer(&mut after, table.temporary).put_relation(Relation::Table(Arc::clone(table)));
+        self.check_views([session, &after], &[&table.name], span)?;
+        *session = after;
+        Ok(())
+    }
+
+    /// Returns the session in which the expressions of a table are read.
+    pub(super) fn session_for(&self, session: &Session, table: &TableDefinition) -> Session {
+        self.session_of(session, Pin { dialect: Some(table.dialect()), zone: None })
+    }
+
+    pub(super) fn redefined(
         &self,
         session: &Session,
         table: &TableDefinition,
         alteration: &Alteration,
         span: Span,
     ) -> Result<TableDefinition, SqlErrors> {
-        let (mut base, name) = (table.clone(), Ident::with_span(span, &table.name));
-        let mut create = CreateTable {
-            name: name.clone(),
-            mode: CreateMode { temporary: table.temporary, ..CreateMode::default() },
-            columns: Vec::new(),
-            watermark: None,
-            primary_key: Vec::new(),
-            partitioned_by: Vec::new(),
-            options: Vec::new(),
-            like: Some(name),
-            comment: table.comment.clone(),
-        };
+        let (mut base, mut create) = (table.clone(), CreateTable::like(table, span));
         match alteration {
             Alteration::Add(_, Some((time, _))) if table.watermark.is_some() => {
                 let message = format!("table '{}' already has a watermark", table.name);
@@ -114,9 +115,9 @@ impl Definer<'_> {
             Alteration::DropColumns(names) => {
                 names.iter().try_for_each(|it| drop_column(&mut base, it))?;
             }
-            Alteration::Rename(_) => {}
+            Alteration::Rename(_) | Alteration::Actions(_) => {}
         }
-        let mut own = self.session_of(session, Pin { dialect: Some(table.dialect()), zone: None });
+        let mut own = self.session_for(session, table);
         own.temporary.put_relation(Relation::Table(Arc::new(base)));
         self.define_table(self.context(&own), &create)
     }
@@ -127,7 +128,7 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
     let Ident { value: name, span, .. } = &column.name;
     if let Some(known) = table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
         let message = format!("table '{}' already has a column '{}'", table.name, known.name);
-        return Err(SqlError::at(SqlErrorCode::Exists, *span, message));
+        return Err(SqlError::at(SqlErrorCode::ColumnExists, *span, message));
     }
     let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
     if table.attributes.dropped_columns.iter().any(|dropped| dropped.eq_ignore_ascii_case(name)) {
@@ -185,7 +186,10 @@ fn drop_column(
             "an index has it",
         ),
         (table.constraints.identities.contains_key(&name), "it is an identity column"),
-        (table.constraints.checks.values().any(|sql| is_in(sql)), "a CHECK constraint uses it"),
+        (
+            table.constraints.checks.values().any(|sql| super::migration::check_uses(sql, &name)),
+            "a CHECK constraint uses it",
+        ),
         (table.event_time_path().first() == Some(&name.as_str()), "the watermark uses it"),
         (
             table.expressions().any(|it| is_in(&it.to_string())),

@@ -6,8 +6,8 @@ use arrow::datatypes::Schema;
 use rainstorm_catalog::TableDefinition;
 use sqlparser::ast::Expr;
 
-use super::Definer;
 use super::indexes::new_index;
+use super::{Definer, declarations};
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
@@ -26,6 +26,7 @@ impl Definer<'_> {
         table: &mut TableDefinition,
         create: &CreateTable,
     ) -> Result<(), SqlErrors> {
+        declarations::set_types(context.session, table, &create.options)?;
         let is_writable = is_writable(table);
         let can_enforce = is_writable && table.has_upserts();
         if let Some(span) = create.enforced_key().filter(|_| !can_enforce) {
@@ -50,13 +51,24 @@ impl Definer<'_> {
                 let help = format!("{NO_CONNECTOR} has defaults, for its physical columns");
                 return Err(unsupported(option.key_span, message).with_help(help).into());
             }
-            let sql = self.default_sql(context, table, column, option);
-            table.set_default(column, Some(sql.map_err(|errors| placed(errors, option))?));
+            let (sql, sequences) = self
+                .default_sql(context, table, column, option)
+                .map_err(|errors| placed(errors, option))?;
+            // As in PostgreSQL, DEFAULT NULL is no default.
+            let is_postgres = self.checked && context.is_postgres();
+            table.set_default(column, Some(sql).filter(|sql| !is_postgres || sql != "NULL"));
+            if self.checked {
+                let written = is_postgres.then(|| option.value.clone());
+                table.declare(column, |declared| {
+                    (declared.default, declared.default_sequences) = (written, sequences);
+                });
+            }
         }
         set_append_only(table, create)?;
         set_identities(table, create)?;
         set_unique(context, table, create)?;
-        self.set_checks(context, table, create)
+        self.set_checks(context, table, create)?;
+        Ok(declarations::set_declarations(context.session, table, &create.options)?)
     }
 
     fn set_checks(
@@ -65,8 +77,9 @@ impl Definer<'_> {
         table: &mut TableDefinition,
         create: &CreateTable,
     ) -> Result<(), SqlErrors> {
-        let mut checks =
-            if is_writable(table) { table.constraints.checks.clone() } else { BTreeMap::new() };
+        if !is_writable(table) {
+            table.constraints.checks.clear();
+        }
         for option in &create.options {
             let Some(wanted) = option.check_name(&table.name) else { continue };
             if !is_writable(table) {
@@ -79,26 +92,35 @@ impl Definer<'_> {
                 sql = expression_sql(&resolved.map_err(|errors| placed(errors, option))?);
                 bind_check(context, table, &sql).map_err(|errors| placed(errors, option))?;
             }
-            let numbered = (1..=checks.len()).map(|number| format!("{wanted}{number}"));
-            let mut names = std::iter::once(wanted.clone()).chain(numbered);
-            checks.extend(names.find(|name| !checks.contains_key(name)).map(|name| (name, sql)));
+            let is_postgres = self.checked && context.is_postgres();
+            let name = declarations::constraint_name(
+                table,
+                &wanted,
+                is_postgres && option.is_named_check(),
+                option.key_span,
+            )?;
+            table
+                .attributes
+                .declarations
+                .checks
+                .extend(is_postgres.then(|| (name.clone(), option.value.clone())));
+            table.constraints.checks.insert(name, sql);
         }
-        table.constraints.checks = checks;
         Ok(())
     }
 
-    /// Returns a DEFAULT as it is stored, with its SQL functions inlined.
+    /// Returns a DEFAULT as it is stored, with its SQL functions inlined, and the sequences that it uses.
     fn default_sql(
         &self,
         context: QueryContext<'_>,
         table: &TableDefinition,
         column: &str,
         written: &TableOption,
-    ) -> Result<String, SqlErrors> {
+    ) -> Result<(String, Vec<String>), SqlErrors> {
         if !self.checked {
-            return Ok(written.value.clone());
+            return Ok((written.value.clone(), Vec::new()));
         }
-        let expr = resolve_default(context, table, column, &written.value)?;
+        let (expr, sequences) = resolve_default(context, table, column, &written.value)?;
         expression_type(context, &expr, &Schema::empty())?;
         check_default(context, table, column, &expr)?;
         // The definition must parse again, whatever operator a rewrite has put at the top.
@@ -111,7 +133,7 @@ impl Definer<'_> {
                 | Expr::Nested(_)
         );
         let sql = expression_sql(&expr);
-        Ok(if is_operand || sql == written.value { sql } else { format!("({sql})") })
+        Ok((if is_operand || sql == written.value { sql } else { format!("({sql})") }, sequences))
     }
 }
 

@@ -65,7 +65,7 @@ impl Definer<'_> {
     }
 
     /// Refuses a change of the objects with these names if a view that was valid is then no longer.
-    pub(super) fn check_views(
+    pub(crate) fn check_views(
         &self,
         [before, after]: [&Session; 2],
         changed: &[&str],
@@ -84,7 +84,7 @@ impl Definer<'_> {
                 {
                     let reason = errors.0.first().map_or("", |error| &error.message);
                     let message = format!("this change would break view '{name}': {reason}");
-                    let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+                    let error = SqlError::at(SqlErrorCode::HasDependents, span, message);
                     return Err(
                         error.with_help("drop the view, and create it again after the change")
                     );
@@ -143,7 +143,8 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
         }
         if table.is_some_and(|table| table.is_materialized_view()) {
             let message = format!("'{name}' is a materialized view");
-            return refused(message, "use DROP MATERIALIZED VIEW");
+            return Err(SqlError::at(SqlErrorCode::WrongKind, Span::empty(), message)
+                .with_help("use DROP MATERIALIZED VIEW"));
         }
         if table.is_some_and(|table| table.generation().is_some()) {
             let help = "use ALTER SOURCE … DROP TABLE, or DROP SOURCE";

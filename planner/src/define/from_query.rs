@@ -136,8 +136,11 @@ pub(super) fn column_for(
     let declared = match (field.data_type(), Label::of(field).element) {
         (DataType::UInt64, _) => "BIGINT".to_owned(),
         (DataType::Decimal128(..), Some(LabelledType::Numeric)) => "DECIMAL(38, 18)".to_owned(),
-        (other, None | Some(LabelledType::Numeric | LabelledType::Varchar)) => type_sql(other),
-        (other, Some(element)) => type_sql(other).replace("STRING", element.name()),
+        (
+            other,
+            Some(element @ (LabelledType::Uuid | LabelledType::Json | LabelledType::Jsonb)),
+        ) => type_sql(other).replace("STRING", element.name()),
+        (other, _) => type_sql(other),
     };
     let data_type = match field.data_type() {
         DataType::Interval(_) | DataType::Duration(_) => Some(INTERVAL),
@@ -211,6 +214,11 @@ fn choose_place(
     add_missing(create, &[("path", &path)]);
     add_missing(create, &PARQUET_FILES);
     Ok(Some(path))
+}
+
+/// Returns a new directory for a table.
+pub(super) fn new_directory(name: &Ident, run_id: Option<&str>) -> String {
+    new_path(DEFAULT_DIRECTORY, name, run_id)
 }
 
 fn new_path(

@@ -31,8 +31,11 @@ pub(crate) fn new_index(
     };
     let others = indexes_of(&session.temporary).chain(indexes_of(&session.catalog));
     let beside = others.filter(|(other, _)| is_beside(other)).map(|(_, index)| index);
-    let taken: Vec<_> =
-        beside.chain(table.attributes.indexes.clone()).map(|index| index.name).collect();
+    let taken: Vec<_> = beside
+        .chain(table.attributes.indexes.clone())
+        .map(|index| index.name)
+        .chain((!table.primary_key.is_empty()).then(|| table.key_name()))
+        .collect();
     let is_taken = |name: &str| taken.iter().any(|taken| taken.eq_ignore_ascii_case(name));
     index.name = match &clause.name {
         Some(name) => session.catalog.split(&name.value).1.to_owned(),
@@ -108,4 +111,18 @@ pub(super) fn default_name(table: &str, index: &Index, is_taken: impl Fn(&str) -
         name = format!("{plain}{number}");
     }
     name
+}
+
+/// Renames an index of a table, or that of its primary key. Returns whether it has one of that name.
+pub(crate) fn rename_index(table: &mut TableDefinition, from: &str, to: &str) -> bool {
+    let is_key = !table.primary_key.is_empty() && table.key_name() == from;
+    let declarations = &mut table.attributes.declarations;
+    if is_key {
+        declarations.key_name = Some(to.to_owned());
+    }
+    if let Some(declared) = declarations.indexes.remove(from) {
+        declarations.indexes.insert(to.to_owned(), declared);
+    }
+    let index = table.attributes.indexes.iter_mut().find(|index| index.name == from);
+    index.map(|index| to.clone_into(&mut index.name)).is_some() || is_key
 }

@@ -95,6 +95,10 @@ impl Definer<'_> {
         let details = table.columns.iter().map(|column| column.name.clone()).zip(details);
         table.attributes.details =
             details.filter(|(_, own)| *own != ColumnDetails::default()).collect();
+        let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
+        for (name, of) in names.iter().zip(crate::resolve::query_types(context, &query)) {
+            table.declare(name, |declared| declared.enum_type = of.enum_type);
+        }
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
         let mut view = MaterializedView::new(table, create.query_sql.clone(), record);

@@ -3,6 +3,7 @@
 mod alter;
 mod comment;
 mod constraints;
+mod declarations;
 mod dependents;
 mod file;
 mod from_query;
@@ -11,25 +12,28 @@ pub(crate) mod indexes;
 mod like;
 mod log;
 mod materialized;
+mod migration;
 mod rename;
+pub(crate) mod sequences;
 mod table;
 
 use std::sync::Arc;
 
+use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::secret::{MASK, SecretKeys};
+use rainstorm_functions::Registry;
 use sqlparser::ast::{Ident, Query};
 
 pub(crate) use self::comment::set_comment;
+pub(crate) use self::declarations::{column_name, foreign_key_warnings, with_enum_columns};
 pub(crate) use self::dependents::{Dependency, check_views_intact};
 pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;
 pub(crate) use self::log::log_of;
+pub(crate) use self::migration::{Migration, Origin};
 pub(crate) use self::rename::Renaming;
-use rainstorm_catalog::syntax::pin::Pin;
-use rainstorm_catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
-use rainstorm_functions::Registry;
-
 use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::passwords::Passwords;
@@ -157,7 +161,10 @@ impl Definer<'_> {
             known.function(&name.value).is_some_and(|known| known.name == name.value)
         };
         if layer_of(session) && !create.mode.or_replace {
-            return exists(name, create.mode, "function");
+            return exists(name, create.mode, "function").map_err(|mut errors| {
+                errors.0.iter_mut().for_each(|error| error.code = SqlErrorCode::FunctionExists);
+                errors
+            });
         }
         let hides_built_in = create.python.is_some() && is_built_in(self.functions, &name.value);
         if self.checked && (is_reserved(&name.value) || hides_built_in) {
@@ -194,7 +201,11 @@ pub(crate) fn warnings(session: &Session, create: &CreateTable) -> Vec<String> {
             table.name, like.name
         )
     });
-    warnings_of(table).into_iter().chain(sharing).collect()
+    warnings_of(table)
+        .into_iter()
+        .chain(sharing)
+        .chain(foreign_key_warnings(&create.options))
+        .collect()
 }
 
 /// Returns the connector's warnings about a table.
@@ -243,6 +254,11 @@ pub(crate) fn drop(session: &mut Session, drop: &Drop) -> Result<String, SqlErro
     if drop.if_exists {
         return Ok(format!("{kind} {name} does not exist"));
     }
+    let is_other_kind = session.settings.is_postgres()
+        && drop.kind != ObjectKind::Function
+        && !drop.temporary
+        && is_own(session, name);
+    let code = if is_other_kind { SqlErrorCode::WrongKind } else { code };
     let error = SqlError::at(code, drop.name.span, format!("there is no {kind} '{name}'"));
     let inherited = session.catalog.inherited().catalog();
     if inherited.is_some_and(|catalog| drop_from(&mut catalog.clone(), drop.kind, name)) {
@@ -264,7 +280,9 @@ fn drop_from(layer: &mut Catalog, kind: ObjectKind, name: &str) -> bool {
         (ObjectKind::Function, _) => {
             return layer.remove_function(name).is_some() || layer.remove_unreadable(kind, name);
         }
-        (ObjectKind::Table, Some(relation)) => matches!(relation, Relation::Table(_)),
+        (ObjectKind::Table, Some(relation)) => {
+            matches!(relation, Relation::Table(table) if table.kind_of_holder().is_none())
+        }
         (ObjectKind::View, Some(relation)) => matches!(relation, Relation::View(_)),
         (_, None) => return layer.remove_unreadable(kind, name),
     };

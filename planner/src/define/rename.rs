@@ -91,7 +91,31 @@ impl Renaming {
                 target.clone_from(&self.to);
             }
         }
+        if is_renamed && crate::query::is_writable(&table) {
+            table.pin_defaults();
+        }
+        self.apply_to_declarations(&mut table);
         Ok(Relation::Table(Arc::new(TableDefinition { name, ..table })))
+    }
+
+    /// Changes the foreign keys, the enum columns and the defaults of a table, and the owner of a sequence.
+    fn apply_to_declarations(&self, table: &mut TableDefinition) {
+        let is_temporary = table.temporary;
+        let owner = match &mut table.kind {
+            rainstorm_catalog::TableKind::Sequence(sequence) => {
+                sequence.owned_by.as_mut().map(|(owner, _)| owner)
+            }
+            _ => None,
+        };
+        let names = table.attributes.declarations.mentioned_mut().chain(owner);
+        names
+            .filter(|name| self.is_meant(name, is_temporary))
+            .for_each(|name| name.clone_from(&self.to));
+        let old = crate::resolve::sequence_name(&self.before.catalog, &self.from);
+        let new = [&self.schema, &self.short].map(|name| crate::pg_schema::quote(name)).join(".");
+        let [old, new] =
+            [old, new].map(|name| format!("nextval({})", rainstorm_catalog::text_sql(&name)));
+        table.constraints.defaults.values_mut().for_each(|sql| *sql = sql.replace(&old, &new));
     }
 
     fn view(&self, view: &ViewDefinition) -> Result<ViewDefinition, SqlErrors> {
@@ -117,6 +141,26 @@ impl Renaming {
             return Err(error
                 .with_help("drop the function, and create it again afterwards")
                 .into());
+        }
+        let has_type = |view: &&Arc<TableDefinition>| {
+            view.is_materialized_view()
+                && view.attributes.declarations.mentioned().any(|name| *name == self.from)
+        };
+        let is_type =
+            self.before.table(&self.from).is_some_and(|table| table.enum_labels().is_some());
+        let views =
+            if is_type { catalog.views_using(Namespace::Relation, &self.from) } else { Vec::new() };
+        let user = views
+            .iter()
+            .map(|view| &view.table)
+            .chain(catalog.tables().filter(|_| is_type).filter(has_type))
+            .next();
+        if let Some(view) = user {
+            let message = format!(
+                "cannot rename type '{}': materialized view '{}' uses it",
+                self.from, view.name
+            );
+            return Err(SqlError::at(SqlErrorCode::HasDependents, Span::empty(), message).into());
         }
         let mut names = catalog.mentioning(Namespace::Relation, &self.from);
         names.retain(|name| uses(Namespace::Relation, name) && *name != self.from);

@@ -205,7 +205,12 @@ fn add_columns(
         let replaces = known.is_none_or(|index| overwrites(create, clause, &table.columns[index]));
         if !replaces || declared.contains(&name) {
             let message = format!("duplicate column name '{name}'");
-            errors.push(SqlError::at(SqlErrorCode::InvalidStatement, clause.name.span, message));
+            let code = if context.is_postgres() {
+                SqlErrorCode::ColumnExists
+            } else {
+                SqlErrorCode::InvalidStatement
+            };
+            errors.push(SqlError::at(code, clause.name.span, message));
             continue;
         }
         declared.push(name);

@@ -83,6 +83,8 @@ impl Expression {
             }
             _ => is_shallow(expr, DEPTH_MAX).then_some(())?,
         }
+        // Such a function may block its thread.
+        (!expr.exists(|part| Ok(crate::pg_schema::is_call(part))).ok()?).then_some(())?;
         let (mut parameters, mut fields) = (Vec::new(), Vec::new());
         let with_columns = expr.clone().transform_up(|part| {
             let Some((position, field)) = position_of(&part) else {

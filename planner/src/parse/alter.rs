@@ -1,13 +1,12 @@
 //! Parsing of ALTER, and of the other statements that maintain a table.
 
-use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
-use super::table::Elements;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::settings::PARALLELISM_MAX;
+use crate::syntax::Elements;
 use crate::syntax::{Alteration, MaintenanceClause, Statement, TableCommand, TableName};
 
 const REPLACE: &str = "create another table and copy the rows; if the table has a 'path', \
@@ -20,16 +19,14 @@ fn maintain(table: TableName, clause: MaintenanceClause) -> Statement {
 impl StatementParser<'_> {
     /// Parses what follows ALTER TABLE.
     pub(super) fn parse_alter_table(&mut self) -> Result<Statement, SqlError> {
-        let table = self.parse_table_name()?;
+        let table = self.parse_changed_table()?;
         if let Some(statement) = self.parse_move(&table, None)? {
             return Ok(statement);
         }
         if let Some(statement) = self.parse_history(&table)? {
             return Ok(statement);
         }
-        if let Some(statement) = self.parse_constraint_change(&table)? {
-            return Ok(statement);
-        }
+
         if let Some(clause) = self.parse_maintenance()? {
             return Ok(maintain(table, clause));
         }
@@ -42,7 +39,8 @@ impl StatementParser<'_> {
         self.expect("ON")?;
         let is_column = self.accept("COLUMN");
         self.accept("MATERIALIZED");
-        if !is_column && !self.accept("TABLE") && !self.accept("VIEW") {
+        if !is_column && !["TABLE", "VIEW", "TYPE", "SEQUENCE"].iter().any(|kind| self.accept(kind))
+        {
             return self.unsupported_or_expected("TABLE, VIEW or COLUMN");
         }
         let mut names = self.parse_parts()?;
@@ -62,11 +60,14 @@ impl StatementParser<'_> {
     /// Parses what follows TRUNCATE.
     pub(super) fn parse_truncate(&mut self) -> Result<Statement, SqlError> {
         self.accept("TABLE");
-        let table = self.parse_table_name()?;
-        if self.next_is("RESTART") {
-            return Err(
-                self.refusal("TRUNCATE … RESTART IDENTITY", "drop the table and create it again")
-            );
+        let table = self.parse_changed_table()?;
+        let restarts = self.accept("RESTART");
+        if restarts || self.accept("CONTINUE") {
+            self.expect("IDENTITY")?;
+        }
+        let cascades = self.parse_cascade();
+        if restarts || cascades {
+            return Ok(crate::syntax::ObjectCommand::Truncate { table, restarts, cascades }.into());
         }
         if self.next_is("PARTITION") {
             return Err(self.refusal("TRUNCATE … PARTITION", "use ALTER TABLE … DROP PARTITION"));
@@ -83,6 +84,13 @@ impl StatementParser<'_> {
 
     pub(super) fn parse_table_name(&mut self) -> Result<TableName, SqlError> {
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+        Ok(TableName { name: self.parse_name()?, if_exists })
+    }
+
+    /// Like [`parse_table_name`](Self::parse_table_name). ONLY changes nothing, because no table inherits.
+    fn parse_changed_table(&mut self) -> Result<TableName, SqlError> {
+        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+        let _ = self.is_postgres && self.accept("ONLY");
         Ok(TableName { name: self.parse_name()?, if_exists })
     }
 
@@ -106,27 +114,9 @@ impl StatementParser<'_> {
         Ok(Some(MaintenanceClause::DropPartitions { partitions, if_exists }))
     }
 
-    /// Parses `[COLUMN] a, DROP [COLUMN] b` or Flink's `(a, b)`.
-    fn parse_dropped_columns(&mut self) -> Result<Vec<Ident>, SqlError> {
-        let is_list = self.parser.consume_token(&Token::LParen);
-        let mut columns = Vec::new();
-        while columns.is_empty() || self.parser.consume_token(&Token::Comma) {
-            self.accept("DROP");
-            self.accept("COLUMN");
-            if self.next_is("IF") {
-                return Err(self.refusal("DROP COLUMN IF EXISTS", "leave out IF EXISTS"));
-            }
-            columns.push(self.parser.parse_identifier()?);
-        }
-        if is_list {
-            self.parser.expect_token(&Token::RParen)?;
-        }
-        Ok(columns)
-    }
-
     fn parse_alteration(&mut self) -> Result<Alteration, SqlError> {
-        if self.accept("ADD") {
-            return self.parse_additions();
+        if self.action_follows() {
+            return self.parse_actions().map(Alteration::Actions);
         }
         if self.accept("MODIFY") {
             let span = self.parser.get_current_token().span;
@@ -143,13 +133,7 @@ impl StatementParser<'_> {
             return Ok(Alteration::ModifyWatermark(time, expr));
         }
         if self.accept("DROP") {
-            if self.accept("WATERMARK") {
-                return Ok(Alteration::DropWatermark);
-            }
-            if self.next_is("PRIMARY") {
-                return Err(self.refusal("ALTER TABLE … DROP of a constraint", REPLACE));
-            }
-            return self.parse_dropped_columns().map(Alteration::DropColumns);
+            return self.expect("WATERMARK").map(|()| Alteration::DropWatermark);
         }
         if self.accept("SET") {
             return Ok(Alteration::Set(self.parse_options()?));
@@ -163,76 +147,16 @@ impl StatementParser<'_> {
             self.parser.expect_token(&Token::RParen)?;
             return Ok(Alteration::Reset(keys));
         }
-        if self.accept("RENAME") {
-            return Err(self.refusal("ALTER TABLE … RENAME of a column", "rename it in a view"));
-        }
         if self.next_is("PARTITION") {
             return Err(self.refusal("ALTER TABLE … PARTITION", "leave out the PARTITION clause"));
         }
-        if let Some(word) = ["ALTER", "CHANGE"].into_iter().find(|word| self.next_is(word)) {
-            return Err(self.refusal(&format!("ALTER TABLE … {word} COLUMN"), REPLACE));
+        if self.next_is("CHANGE") {
+            return Err(
+                self.refusal("ALTER TABLE … CHANGE COLUMN", "use RENAME COLUMN and ALTER COLUMN")
+            );
         }
         let expected = "ADD, MODIFY, DROP, SET, RESET, RENAME, COMPACT or REPAIR";
         Ok(self.parser.expected(expected, self.parser.peek_token())?)
-    }
-
-    /// Parses `a INT`, `(a INT, b INT)` or `a INT, ADD b INT`, which follow ADD.
-    fn parse_additions(&mut self) -> Result<Alteration, SqlError> {
-        let mut elements = Elements::default();
-        loop {
-            let _ = self.accept("COLUMN") || self.accept("COLUMNS");
-            let is_list = self.parser.consume_token(&Token::LParen);
-            self.parse_addition(&mut elements)?;
-            while is_list && !self.parser.consume_token(&Token::RParen) {
-                self.parser.expect_token(&Token::Comma)?;
-                self.parse_addition(&mut elements)?;
-            }
-            if !self.parser.consume_token(&Token::Comma) {
-                return Ok(Alteration::Add(elements.columns, elements.watermark));
-            }
-            self.accept("ADD");
-        }
-    }
-
-    fn parse_addition(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
-        let refused = [
-            ("PARTITION", "PARTITION", "INSERT creates partitions, and REPAIR adopts their files"),
-            ("DISTRIBUTION", "DISTRIBUTION", "use PARTITIONED BY"),
-            ("IF", "IF NOT EXISTS", "leave out IF NOT EXISTS"),
-        ];
-        if let Some((_, name, help)) = refused.into_iter().find(|(word, ..)| self.next_is(word)) {
-            return Err(self.refusal(&format!("ALTER TABLE … ADD {name}"), help));
-        }
-        let key = self.refusal(
-            "a PRIMARY KEY among new columns",
-            "use ALTER TABLE … ADD PRIMARY KEY by itself",
-        );
-        if self.next_is("PRIMARY") {
-            return Err(key);
-        }
-        self.parse_element(elements)?;
-        if self.next_is("FIRST") || self.next_is("AFTER") {
-            let help = "columns are added at the end";
-            return Err(self.refusal("ALTER TABLE … ADD with FIRST or AFTER", help));
-        }
-        if let Some(default) =
-            elements.constraints.iter().find(|it| it.defaulted_column().is_some())
-        {
-            let error =
-                unsupported(default.key_span, "ALTER TABLE … ADD with DEFAULT is not supported");
-            return Err(error.with_help("add the column without it, and fill it with UPDATE"));
-        }
-        if !elements.primary_key.is_empty() {
-            return Err(key);
-        }
-        let Some(constraint) = elements.constraints.first() else { return Ok(()) };
-        if constraint.unique_constraint().is_some() {
-            let error =
-                unsupported(constraint.key_span, "UNIQUE among new columns is not supported");
-            return Err(error.with_help("use ALTER TABLE … ADD UNIQUE by itself"));
-        }
-        let message = "ALTER TABLE … ADD with CHECK or an identity is not supported";
-        Err(unsupported(constraint.key_span, message).with_help(REPLACE))
     }
 
     /// Returns the refusal of a feature that begins at the next token.

@@ -29,6 +29,12 @@ impl StatementParser<'_> {
             self.parse_create_materialized(mode)
         } else if self.accept("FUNCTION") {
             self.parse_create_function(mode)
+        } else if self.accept("SEQUENCE") {
+            self.parse_create_sequence(mode)
+        } else if self.accept("TYPE") {
+            self.parse_create_type()
+        } else if self.accept("EXTENSION") {
+            self.parse_create_extension()
         } else if self.accept("SINK") {
             self.parse_create_sink(mode)
         } else if self.accept("SOURCE") {

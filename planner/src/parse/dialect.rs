@@ -198,6 +198,12 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
         let data_type = DataType::Interval { fields: None, precision: None };
         return Ok(Expr::Cast { kind, expr, data_type, array: false, format: None });
     }
+    if matches!(&parser.peek_token_ref().token, Token::Word(word) if word.quote_style.is_some() && !types::is_own_type(&word.value))
+    {
+        let data_type = parser.parse_data_type()?;
+        parser.expect_token(&Token::RParen)?;
+        return Ok(Expr::Cast { kind, expr, data_type, array: false, format: None });
+    }
     let precision = parser.peek_nth_token(2).token;
     let has_precision = parser.peek_nth_token(1).token == Token::LParen;
     let data_type = custom_type(match (types::parse_declared(parser)?.1, precision) {

@@ -12,6 +12,8 @@ impl StatementParser<'_> {
     pub(super) fn parse_any_drop(&mut self) -> Result<Statement, SqlError> {
         match () {
             () if self.accept("INDEX") => self.parse_drop_index(),
+            () if self.accept("SEQUENCE") => self.parse_drop_object("sequence"),
+            () if self.accept("TYPE") => self.parse_drop_object("type"),
             () if self.accept("SECRET") => self.parse_drop_secret(),
             () if self.accept("USER") => self.parse_drop_user(),
             () if self.accept("SINK") => self.parse_drop_sink(),

@@ -11,7 +11,7 @@ use crate::syntax::{CatalogCommand, CreateMode, Grant, Granted, Listing, Stateme
 
 /// The privileges for features that do not exist. They are accepted and have no effect.
 const IGNORED: [&str; 3] = ["REFERENCES", "TRIGGER", "MAINTAIN"];
-const SEQUENCES: &str = "an identity column needs only the privileges on its table";
+const SEQUENCES: &str = "a sequence needs only INSERT on a table that uses it; for other uses, write GRANT … ON sequence_name";
 const FUNCTIONS: &str = "every user may call every SQL function, and EXECUTE on a Python function is granted by its name";
 const DATABASE: &str = "every user may connect, and all other privileges are on schemas and tables";
 

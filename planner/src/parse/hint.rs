@@ -207,6 +207,7 @@ impl Attachment {
                 }
                 TableCommand::Alter(..)
                 | TableCommand::Maintain(..)
+                | TableCommand::Object(_)
                 | TableCommand::Comment { .. }
                 | TableCommand::Purge { .. } => Ok(()),
             },

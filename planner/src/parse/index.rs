@@ -1,5 +1,6 @@
 //! Parsing of the statements about indexes.
 
+use rainstorm_catalog::IndexOrder;
 use rainstorm_catalog::Uniqueness;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
@@ -7,7 +8,7 @@ use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::syntax::{CreateMode, IndexClause, IndexCommand, Statement, TableName, ViewCommand};
+use crate::syntax::{CreateMode, IndexClause, IndexCommand, Statement, ViewCommand};
 
 fn statement(command: IndexCommand) -> Statement {
     Statement::Materialized(Box::new(ViewCommand::Index(command)))
@@ -24,14 +25,15 @@ impl StatementParser<'_> {
         let name = if self.next_is("ON") { None } else { Some(self.parse_name()?) };
         self.expect("ON")?;
         let relation = self.parse_name()?;
-        self.parse_index_method()?;
+        let mut is_hash = self.parse_index_method()?;
         self.parser.expect_token(&Token::LParen)?;
         let mut columns = vec![self.parse_index_column()?];
         while self.parser.consume_token(&Token::Comma) {
             columns.push(self.parse_index_column()?);
         }
         self.parser.expect_token(&Token::RParen)?;
-        self.parse_index_method()?;
+        is_hash |= self.parse_index_method()?;
+        let (columns, orders) = columns.into_iter().unzip();
         let included =
             self.accept("INCLUDE").then(|| self.parse_names_in_parentheses()).transpose()?;
         self.parse_nulls_distinct()?;
@@ -45,6 +47,7 @@ impl StatementParser<'_> {
             if_not_exists,
             columns,
             included: included.unwrap_or_default(),
+            declaration: rainstorm_catalog::IndexDeclaration { is_hash, columns: orders },
             unique,
         };
         Ok(statement(IndexCommand::Create { relation, index }))
@@ -60,62 +63,19 @@ impl StatementParser<'_> {
         Ok(())
     }
 
-    /// Parses what follows ALTER TABLE and its name, if that adds UNIQUE or PRIMARY KEY, or drops a constraint.
-    pub(super) fn parse_constraint_change(
-        &mut self,
-        table: &TableName,
-    ) -> Result<Option<Statement>, SqlError> {
-        use Keyword::{ADD, CONSTRAINT, DROP, EXISTS, IF, KEY, PRIMARY, UNIQUE};
-        let words =
-            [0, 1, 2, 3, 4].map(|ahead| match &self.parser.peek_nth_token_ref(ahead).token {
-                Token::Word(word) => word.keyword,
-                _ => Keyword::NoKeyword,
-            });
-        let opens_list = self.parser.peek_nth_token_ref(2).token == Token::LParen;
-        let unique = match words {
-            [ADD, PRIMARY, KEY, ..] | [ADD, CONSTRAINT, _, PRIMARY, KEY] => {
-                Some(Uniqueness::PrimaryKey)
-            }
-            [ADD, UNIQUE, ..] if opens_list => Some(Uniqueness::Constraint),
-            [ADD, CONSTRAINT, _, UNIQUE, _] => Some(Uniqueness::Constraint),
-            [DROP, CONSTRAINT, ..] => None,
-            _ => return Ok(None),
-        };
-        if table.if_exists {
-            return Err(
-                self.refusal("ALTER TABLE IF EXISTS with a constraint", "leave out IF EXISTS")
-            );
+    /// Parses an optional USING. Both of its methods give an ordered index. Returns whether it names HASH.
+    fn parse_index_method(&mut self) -> Result<bool, SqlError> {
+        if !self.accept("USING") || self.accept("BTREE") {
+            return Ok(false);
         }
-        self.parser.next_token();
-        let (relation, is_named) = (table.name.clone(), self.accept("CONSTRAINT"));
-        if unique.is_none() {
-            let if_exists = self.parser.parse_keywords(&[IF, EXISTS]);
-            let name = self.parser.parse_identifier()?;
-            self.parse_cascade();
-            return Ok(Some(statement(IndexCommand::DropConstraint { relation, name, if_exists })));
-        }
-        let name = is_named.then(|| self.parser.parse_identifier()).transpose()?;
-        let _ = self.accept("UNIQUE") || self.parser.parse_keywords(&[PRIMARY, KEY]);
-        self.parse_nulls_distinct()?;
-        let columns = self.parse_names_in_parentheses()?;
-        if self.next_is("NOT") {
-            let help = "leave it out, or create another table and copy the rows";
-            return Err(self.refusal("ALTER TABLE … ADD PRIMARY KEY with NOT ENFORCED", help));
-        }
-        let index = IndexClause { name, columns, unique, ..IndexClause::default() };
-        Ok(Some(statement(IndexCommand::Create { relation, index })))
-    }
-
-    /// Parses an optional USING. Both of its methods give an ordered index.
-    fn parse_index_method(&mut self) -> Result<(), SqlError> {
-        if !self.accept("USING") || self.accept("BTREE") || self.accept("HASH") {
-            return Ok(());
+        if self.accept("HASH") {
+            return Ok(true);
         }
         let what = format!("the index method {}", self.parser.peek_token_ref().token);
         Err(self.refusal(&what, "remove USING; an index is ordered, as a B-tree is"))
     }
 
-    fn parse_index_column(&mut self) -> Result<Ident, SqlError> {
+    fn parse_index_column(&mut self) -> Result<(Ident, IndexOrder), SqlError> {
         let [first, second] = self.parser.peek_tokens();
         let is_column =
             matches!(second, Token::Comma | Token::RParen | Token::Word(_) | Token::EOF);
@@ -124,12 +84,16 @@ impl StatementParser<'_> {
             return Err(self.refusal("an index on an expression", help));
         }
         let column = self.parser.parse_identifier()?;
-        // An index is read in both directions.
-        let _ = self.parser.parse_one_of_keywords(&[Keyword::ASC, Keyword::DESC]);
-        if self.accept("NULLS") && !self.accept("FIRST") {
-            self.expect("LAST")?;
-        }
-        Ok(column)
+        let names_class = matches!(&self.parser.peek_token_ref().token, Token::Word(word) if word.value.ends_with("_ops"));
+        let operator_class =
+            names_class.then(|| self.parser.parse_identifier()).transpose()?.map(|name| name.value);
+        let is_descending = !self.accept("ASC") && self.accept("DESC");
+        let has_nulls_first = if self.accept("NULLS") {
+            self.accept("FIRST") || self.expect("LAST").map(|()| false)?
+        } else {
+            is_descending
+        };
+        Ok((column, IndexOrder { operator_class, is_descending, has_nulls_first }))
     }
 
     pub(super) fn parse_drop_index(&mut self) -> Result<Statement, SqlError> {

@@ -218,3 +218,18 @@ impl StatementParser<'_> {
         self.parse_name_filter(statement(ViewCommand::Show))
     }
 }
+
+/// Removes PostgreSQL's `WITH [NO] DATA` from the end of a statement about a materialized view, which always
+/// has its rows. Returns whether it was there.
+pub(super) fn take_with_data(tokens: &mut Vec<sqlparser::tokenizer::TokenWithSpan>) -> bool {
+    let is_about_view = tokens.iter().take(4).any(|token| is_word(token, "MATERIALIZED"));
+    let ends_with = |words: &&[&str]| {
+        words.len() < tokens.len()
+            && words.iter().rev().zip(tokens.iter().rev()).all(|(word, token)| is_word(token, word))
+    };
+    let clause = [&["WITH", "DATA"][..], &["WITH", "NO", "DATA"]]
+        .into_iter()
+        .find(ends_with)
+        .filter(|_| is_about_view);
+    clause.inspect(|words| tokens.truncate(tokens.len() - words.len())).is_some()
+}

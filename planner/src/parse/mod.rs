@@ -3,6 +3,7 @@
 //! Rainstorm parses DDL and session statements itself. Queries and expressions are parsed by
 //! sqlparser, with [`RainstormDialect`].
 
+mod actions;
 mod alter;
 mod comparison;
 mod copy;
@@ -15,6 +16,7 @@ mod escape;
 mod external;
 mod failures;
 mod flatten;
+mod foreign_key;
 mod function;
 mod grant;
 mod hint;
@@ -27,6 +29,7 @@ mod locking;
 mod materialized;
 mod named;
 pub(crate) mod names;
+mod objects;
 mod operators;
 mod paths;
 pub(crate) mod pattern;
@@ -37,6 +40,7 @@ mod qualified;
 mod query;
 mod schema;
 mod secret;
+mod set;
 mod show;
 pub(crate) mod snippet;
 mod source;
@@ -61,11 +65,12 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 pub(crate) use self::instant_literal::is_instant_literal;
+pub(crate) use self::tokens::is_catalog_query;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::names::{each_name, is_external, joined};
 use crate::settings::DIALECT;
-use crate::syntax::{CatalogCommand, ParsedStatement, SecretCommand, Show, Statement};
+use crate::syntax::{CatalogCommand, ParsedStatement, SecretCommand, Statement};
 use crate::users::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
@@ -98,7 +103,10 @@ pub(crate) fn parse_script_in(
     text: &str,
     is_postgres: bool,
 ) -> Result<Vec<ParsedStatement>, SqlErrors> {
-    Ok(parse_annotated(text, is_postgres, |_| ())?.into_iter().map(|(parsed, ())| parsed).collect())
+    Ok(parse_annotated(text, is_postgres, false, |_| ())?
+        .into_iter()
+        .map(|(parsed, ())| parsed)
+        .collect())
 }
 
 /// Parses a script, and returns each statement with what `annotate` finds in its tokens.
@@ -108,6 +116,7 @@ pub(crate) fn parse_script_in(
 pub(crate) fn parse_annotated<T>(
     text: &str,
     mut is_postgres: bool,
+    is_on_postgres_port: bool,
     annotate: fn(&[TokenWithSpan]) -> T,
 ) -> Result<Vec<(ParsedStatement, T)>, SqlErrors> {
     let source = Source::new(text);
@@ -115,8 +124,17 @@ pub(crate) fn parse_annotated<T>(
     let mut statements = Vec::new();
     for tokens in split(text)?.into_iter().flat_map(tokens::for_each_object) {
         let annotation = annotate(&tokens);
-        match parse_tokens(&source, tokens, is_postgres) {
-            Ok(parsed) => {
+        let changes_dialect =
+            !is_postgres && tokens::is_catalog_query(&tokens, is_on_postgres_port);
+        match parse_tokens(&source, tokens, is_postgres || changes_dialect) {
+            Ok(mut parsed) => {
+                if let (Statement::Query(query), true) = (&mut parsed.statement, changes_dialect) {
+                    rainstorm_catalog::syntax::pin::Pin {
+                        dialect: Some(Dialect::Postgres),
+                        zone: None,
+                    }
+                    .attach(query);
+                }
                 is_postgres = selects_postgres(&parsed.statement).unwrap_or(is_postgres);
                 statements.push((parsed, annotation));
             }
@@ -177,7 +195,8 @@ fn parse_tokens(
         let statement = CatalogCommand::Named(source.slice(span).to_owned()).into();
         return Ok(ParsedStatement { statement, span, as_of: None });
     }
-    let (mut tokens, comments) = hint::take(tokens);
+    let (tokens, comments) = hint::take(tokens);
+    let mut tokens = tokens::without_catalog_schema(tokens);
     depth::check(&tokens)?;
     if let Some(start) = tokens::postgres_start(&tokens, is_postgres) {
         let rest = tokens.split_off(start);
@@ -187,7 +206,8 @@ fn parse_tokens(
     tokens::rewrite_versions(&mut tokens);
     let as_of = subscribe::take_as_of(&mut tokens)?;
     let keeps_state = materialized::take_keep_state(&mut tokens);
-    let end = if keeps_state { span_of(&tokens).end } else { span.end };
+    let is_shortened = keeps_state | materialized::take_with_data(&mut tokens);
+    let end = if is_shortened { span_of(&tokens).end } else { span.end };
     let parse = |tokens| {
         let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
         let parser = parser.with_tokens_with_locations(tokens);
@@ -288,9 +308,8 @@ impl StatementParser<'_> {
             return Ok(Statement::Transaction(command));
         }
         match word.as_str() {
-            "CREATE" if self.next_is("INDEX") || self.next_is("UNIQUE") => {
-                self.parse_create_index()
-            }
+            "CREATE" if self.next_is("INDEX") => self.parse_create_index(),
+            "CREATE" if self.next_is("UNIQUE") => self.parse_create_index(),
             "CREATE" => self.parse_create(),
             "DROP" => self.parse_any_drop(),
             "EXECUTE" | "BEGIN" => self.parse_statement_set(&word),
@@ -308,6 +327,10 @@ impl StatementParser<'_> {
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
             "ALTER" if self.accept("VIEW") => self.parse_alter_view(),
+            "ALTER" if self.accept("SEQUENCE") => self.parse_alter_sequence(),
+            "ALTER" if self.accept("TYPE") => self.parse_alter_type(),
+            "ALTER" if self.accept("INDEX") => self.parse_alter_index(),
+            "DO" => self.parse_block(),
             "ALTER" if self.accept_schema() => self.parse_alter_schema(),
             "ALTER" if self.accept("DEFAULT") => self.parse_default_privileges(),
             "GRANT" | "REVOKE" => self.parse_grant(word == "GRANT"),
@@ -326,65 +349,14 @@ impl StatementParser<'_> {
             "SET" => self.parse_set(),
             "RESET" if self.at_end() => Ok(Statement::Reset(None)),
             "RESET" => Ok(Statement::Reset(Some(self.parse_key(self.end)?))),
-            _ if UNSUPPORTED.contains(&word.as_str()) => Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                token.span,
-                format!("{word} is not supported"),
-            )),
+            _ if UNSUPPORTED.contains(&word.as_str()) => {
+                Err(crate::error::unsupported(token.span, format!("{word} is not supported")))
+            }
             _ => {
                 let message = format!("expected a statement, found: {}", token.token);
                 Err(SqlError::at(SqlErrorCode::Parse, token.span, message)
                     .with_suggestion(suggest(&word, FIRST_WORDS.split(' '))))
             }
-        }
-    }
-
-    fn parse_set(&mut self) -> Result<Statement, SqlError> {
-        if self.at_end() {
-            return Ok(Statement::Show(Show::Settings));
-        }
-        if tokens::is_word(self.parser.peek_nth_token_ref(1), "TO") {
-            let key = self.parse_key(self.parser.peek_nth_token_ref(1).span.start)?;
-            self.parser.next_token();
-            return Ok(Statement::Set { key, value: self.parse_text(self.end)?.value });
-        }
-        let mut index = self.parser.get_current_index() + 1;
-        while !matches!(self.parser.token_at(index).token, Token::Eq | Token::EOF) {
-            index += 1;
-        }
-        let equals = self.parser.token_at(index).clone();
-        if equals.token == Token::EOF {
-            let message = "expected SET 'key' = 'value'";
-            return Err(SqlError::at_location(SqlErrorCode::Parse, self.end, message));
-        }
-        let key = self.parse_key(equals.span.start)?;
-        self.parser.expect_token(&Token::Eq)?;
-        let value = self.parse_text(self.end)?;
-        Ok(Statement::Set { key, value: value.value })
-    }
-
-    /// Parses a setting's key, quoted or bare, that ends before `end`.
-    fn parse_key(&mut self, end: Location) -> Result<Ident, SqlError> {
-        self.parse_text(end)
-    }
-
-    /// Consumes the tokens before `end`. Returns the value of a single string literal, or else
-    /// their source text.
-    fn parse_text(&mut self, end: Location) -> Result<Ident, SqlError> {
-        let first = self.parser.next_token();
-        let mut last = first.span.end;
-        let mut count = 1;
-        while self.parser.peek_token_ref().token != Token::EOF
-            && self.parser.peek_token_ref().span.start < end
-        {
-            last = self.parser.next_token().span.end;
-            count += 1;
-        }
-        let span = Span::new(first.span.start, last);
-        match first.token {
-            Token::EOF | Token::Eq => Ok(self.parser.expected("a key or value", first)?),
-            Token::SingleQuotedString(text) if count == 1 => Ok(Ident::with_span(span, text)),
-            _ => Ok(Ident::with_span(span, self.source.slice(span).trim())),
         }
     }
 

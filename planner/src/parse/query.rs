@@ -8,11 +8,15 @@ use sqlparser::tokenizer::Token;
 use super::{StatementParser, snippet};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::syntax::{Insert, Statement, TableCommand};
+use crate::syntax::{Verb, Write};
 
 impl StatementParser<'_> {
     /// Parses what follows the word INSERT in a statement set.
     fn parse_insert(&mut self) -> Result<Insert, SqlError> {
-        let (insert, _) = self.parse_aliased_insert()?;
+        let (insert, write) = self.parse_aliased_insert()?;
+        if write.overrides_identity {
+            return Err(self.refusal("OVERRIDING in a statement set", "run the INSERT by itself"));
+        }
         if self.conflict_follows() || self.next_is("RETURNING") {
             let feature = "ON CONFLICT or RETURNING in a statement set";
             return Err(self.refusal(feature, "run the INSERT by itself"));
@@ -20,8 +24,8 @@ impl StatementParser<'_> {
         Ok(insert)
     }
 
-    /// Parses what follows the word INSERT, to the end of its query. Also returns the table's alias.
-    pub(super) fn parse_aliased_insert(&mut self) -> Result<(Insert, Option<Ident>), SqlError> {
+    /// Parses what follows the word INSERT, to the end of its query. Also returns the clauses that [`Insert`] lacks.
+    pub(super) fn parse_aliased_insert(&mut self) -> Result<(Insert, Write), SqlError> {
         let overwrite = self.accept("OVERWRITE");
         if !overwrite {
             self.expect("INTO")?;
@@ -47,6 +51,11 @@ impl StatementParser<'_> {
         } else {
             Vec::new()
         };
+        let overrides_identity = self.accept("OVERRIDING");
+        if overrides_identity {
+            self.expect("SYSTEM")?;
+            self.expect("VALUE")?;
+        }
         if self.next_is("TABLE") {
             let span = self.parser.peek_token_ref().span;
             let error = unsupported(span, "TABLE as a query is not supported");
@@ -59,7 +68,8 @@ impl StatementParser<'_> {
             self.parser.parse_query()?
         };
         let options = Vec::new();
-        Ok((Insert { table, options, columns, partition, overwrite, source }, alias))
+        let write = Write { alias, overrides_identity, ..Write::new(Verb::Update, table.clone()) };
+        Ok((Insert { table, options, columns, partition, overwrite, source }, write))
     }
 
     pub(super) fn parse_partition(&mut self) -> Result<Vec<(Ident, Expr)>, SqlError> {

@@ -1,7 +1,7 @@
 //! Parsing of CREATE TABLE.
 
 use arrow::datatypes::DataType;
-use sqlparser::ast::{Expr, Ident};
+use sqlparser::ast::Ident;
 use sqlparser::dialect::{Dialect as _, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
@@ -15,17 +15,8 @@ use crate::syntax::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateTable, ExternalCommand, Identity, Metadata,
     Statement, TableCommand, TableOption,
 };
+use crate::syntax::{Elements, SequenceClauses};
 use crate::types::type_sql;
-
-/// The elements between the parentheses of CREATE TABLE.
-#[derive(Default)]
-pub(super) struct Elements {
-    pub(super) columns: Vec<ColumnClause>,
-    pub(super) watermark: Option<(Ident, Expr)>,
-    pub(super) primary_key: Vec<Ident>,
-    /// The enforced key, the defaults, the identities, the checks and UNIQUE.
-    pub(super) constraints: Vec<TableOption>,
-}
 
 /// Column constraints of other databases.
 const UNSUPPORTED: &[&str] = &["AUTO_INCREMENT", "COLLATE", "GENERATED"];
@@ -150,10 +141,18 @@ impl StatementParser<'_> {
             elements.constraints.push(TableOption::unique(name.as_ref(), &columns, span));
             return Ok(());
         }
+        if self.next_is("FOREIGN") && is_word(self.parser.peek_nth_token_ref(1), "KEY") {
+            self.parser.advance_token();
+            self.parser.advance_token();
+            let columns = self.parse_names_in_parentheses()?;
+            elements.constraints.push(self.parse_references(name.as_ref(), &columns)?);
+            return Ok(());
+        }
         if self.next_is("PRIMARY") && (second_is("KEY") || elements.primary_key.is_empty()) {
             self.parser.next_token();
             self.expect("KEY")?;
             let names = self.parse_names_in_parentheses()?;
+            elements.constraints.extend(name.as_ref().map(TableOption::key_name));
             return self.set_primary_key(elements, names);
         }
         self.parse_column(elements)
@@ -193,7 +192,7 @@ impl StatementParser<'_> {
         }
         if !elements.primary_key.is_empty() {
             let message = "a table can have only one PRIMARY KEY";
-            return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
+            return Err(SqlError::at(SqlErrorCode::InvalidDefinition, span, message));
         }
         elements.primary_key = names;
         Ok(())
@@ -216,16 +215,18 @@ impl StatementParser<'_> {
                 Identity::ByDefault,
                 span,
             ));
+            let clauses = SequenceClauses { is_serial: true, ..SequenceClauses::default() };
+            elements.constraints.push(TableOption::sequence(&name.value, &clauses, span));
             (data_type.clone(), type_sql(&data_type))
         } else {
-            parse_column_type(&mut self.parser)?
+            let (data_type, declared, written) = self.parse_type_of(&name)?;
+            elements.constraints.extend(written);
+            (data_type, declared)
         };
         nullable &= parse_nullable(&mut self.parser);
         let metadata = self.parse_metadata()?;
         nullable &= self.parse_constraints(elements, &name)?;
-        if self.next_is("REFERENCES") {
-            return Err(self.refusal("a FOREIGN KEY", "leave out REFERENCES"));
-        }
+
         if let Some(word) = UNSUPPORTED.iter().find(|word| self.next_is(word)) {
             let span = self.parser.peek_token_ref().span;
             let message = format!("{word} in a column definition is not supported");
@@ -242,6 +243,31 @@ impl StatementParser<'_> {
         Ok(())
     }
 
+    /// Parses the type of a column. In PostgreSQL's dialect, it also returns the type as written, and takes
+    /// any other name for that of an enum.
+    pub(super) fn parse_type_of(
+        &mut self,
+        column: &Ident,
+    ) -> Result<(DataType, String, Option<TableOption>), SqlError> {
+        let first = self.parser.peek_token();
+        let is_named = self.is_postgres
+            && matches!(&first.token, Token::Word(word) if self.parser.peek_nth_token_ref(1).token == Token::Period || !super::types::is_type_name(&word.value));
+        let (data_type, declared) = if is_named {
+            self.parse_parts()?;
+            if self.parser.peek_token_ref().token == Token::LBracket {
+                return Err(self.refusal("an array of a type that is not built in", "use text[]"));
+            }
+            (DataType::Utf8View, type_sql(&DataType::Utf8View))
+        } else {
+            parse_column_type(&mut self.parser)?
+        };
+        let span = Span::new(first.span.start, self.parser.get_current_token().span.end);
+        let written = self.is_postgres.then(|| {
+            TableOption::written_type(&column.value, self.source.slice(span), !is_named, span)
+        });
+        Ok((data_type, declared, written))
+    }
+
     /// Parses the constraints of a column, in any order. Returns whether they allow NULL.
     fn parse_constraints(
         &mut self,
@@ -255,6 +281,7 @@ impl StatementParser<'_> {
             if self.accept("PRIMARY") {
                 self.expect("KEY")?;
                 self.set_primary_key(elements, vec![name.clone()])?;
+                elements.constraints.extend(own.as_ref().map(TableOption::key_name));
                 nullable = false;
             } else if !has_default && self.accept("DEFAULT") {
                 elements.constraints.push(self.parse_default(name)?);
@@ -269,10 +296,14 @@ impl StatementParser<'_> {
                 ));
             } else if self.next_is("CHECK") {
                 elements.constraints.push(self.parse_check(own.as_ref(), Some(name))?);
-            } else if let Some(identity) = self.parse_identity()? {
-                elements.constraints.push(TableOption::identity(&name.value, identity, name.span));
+            } else if self.next_is("REFERENCES") {
+                elements
+                    .constraints
+                    .push(self.parse_references(own.as_ref(), std::slice::from_ref(name))?);
+            } else if let Some(options) = self.parse_identity(name)? {
+                elements.constraints.extend(options);
                 nullable = false;
-            } else {
+            } else if !(own.is_some() && (self.next_is("NOT") || self.next_is("NULL"))) {
                 return Ok(nullable);
             }
             nullable &= parse_nullable(&mut self.parser);
@@ -295,7 +326,10 @@ impl StatementParser<'_> {
     }
 
     /// Parses `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY`, if that is next.
-    fn parse_identity(&mut self) -> Result<Option<Identity>, SqlError> {
+    pub(super) fn parse_identity(
+        &mut self,
+        column: &Ident,
+    ) -> Result<Option<Vec<TableOption>>, SqlError> {
         use Keyword::{ALWAYS, AS, BY, DEFAULT, GENERATED, IDENTITY};
         let identity = if self.parser.parse_keywords(&[GENERATED, ALWAYS, AS, IDENTITY]) {
             Identity::Always
@@ -304,14 +338,20 @@ impl StatementParser<'_> {
         } else {
             return Ok(None);
         };
-        if self.parser.peek_token_ref().token == Token::LParen {
-            return Err(self.refusal("an identity with options", "its values start at 1"));
+        let mut options = vec![TableOption::identity(&column.value, identity, column.span)];
+        if self.parser.consume_token(&Token::LParen) {
+            options.push(TableOption::sequence(
+                &column.value,
+                &self.parse_sequence_clauses()?,
+                column.span,
+            ));
+            self.parser.expect_token(&Token::RParen)?;
         }
-        Ok(Some(identity))
+        Ok(Some(options))
     }
 
     /// Parses what follows DEFAULT.
-    fn parse_default(&mut self, column: &Ident) -> Result<TableOption, SqlError> {
+    pub(super) fn parse_default(&mut self, column: &Ident) -> Result<TableOption, SqlError> {
         let keyword = self.parser.get_current_token().span;
         let start = self.parser.peek_token_ref().span.start;
         // NOT NULL after it is a constraint, and not an operator.
@@ -353,7 +393,9 @@ impl StatementParser<'_> {
             self.parser.expect_token(&Token::Eq)?;
             let value_span = self.parser.peek_token_ref().span;
             // It tunes PostgreSQL's pages.
-            if self.is_postgres && key == "fillfactor" {
+            if key == "fillfactor"
+                && matches!(self.parser.peek_token_ref().token, Token::Number(..))
+            {
                 self.parser.parse_literal_uint()?;
                 continue;
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::syntax::Show;
 use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, Insert, ObjectKind};
 use crate::types::type_sql;
 

@@ -114,6 +114,18 @@ pub(crate) fn type_from_text(text: &str) -> Option<DataType> {
     (parser.peek_token_ref().token == Token::EOF).then_some(data_type)
 }
 
+/// Returns whether a word begins a type of Flink or a built-in one of PostgreSQL, supported or not.
+pub(super) fn is_type_name(word: &str) -> bool {
+    is_own_type(word) || crate::pg_schema::types::Type::parse(word).is_some()
+}
+
+/// Returns whether a word begins a type that [`parse_type`] knows or refuses.
+pub(super) fn is_own_type(word: &str) -> bool {
+    let is = |name: &&str| name.eq_ignore_ascii_case(word);
+    TYPE_NAMES.iter().chain(UNSUPPORTED_TYPES).chain(&["STRUCT"]).any(is)
+        || type_from_text(word).is_some()
+}
+
 /// Like [`parse_declared`], but also accepts INTERVAL without units or a precision.
 pub(super) fn parse_column_type(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
     let next = parser.peek_nth_token_ref(1);

@@ -73,7 +73,9 @@ impl StatementParser<'_> {
         {
             return Ok(statement);
         }
-        let is_plain = matches!(write.verb, Verb::Insert(_, None)) && write.returning.is_empty();
+        let is_plain = matches!(write.verb, Verb::Insert(_, None))
+            && write.returning.is_empty()
+            && !write.overrides_identity;
         Ok(match is_plain.then(|| write.insert()).flatten() {
             Some(insert) => Statement::Insert(vec![insert]),
             None => Statement::Table(Box::new(TableCommand::Write(Box::new(write)))),
@@ -169,8 +171,7 @@ impl StatementParser<'_> {
     }
 
     fn parse_insert_and_conflict(&mut self) -> Result<Write, SqlError> {
-        let (insert, alias) = self.parse_aliased_insert()?;
-        let mut write = Write { alias, ..Write::new(Verb::Update, insert.table.clone()) };
+        let (insert, mut write) = self.parse_aliased_insert()?;
         let mut conflict = None;
         if self.conflict_follows() {
             conflict = Some(Box::new(self.parse_conflict_target()?));

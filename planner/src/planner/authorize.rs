@@ -2,22 +2,105 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_catalog::Namespace;
+use sqlparser::tokenizer::Span;
+
 use super::ScriptPlanner;
 use super::prepared::is_named;
 use super::writes::is_write;
 use crate::access::{self, Rights, record_owners};
 use crate::context::{SearchPath, Session};
 use crate::error::SqlErrors;
+use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::pg_catalog::{CONNECTED_AS, Client, Snapshot};
 use crate::privileges::{self, Holder};
+use crate::settings::{ROLE_SETTING, Settings};
+use crate::steps::Step;
 use crate::syntax::{ParsedStatement, Statement};
+use crate::users::STAGED_FILE;
 use crate::users::{Role, SUBMITTER, User};
 
 impl ScriptPlanner<'_> {
     /// Takes the user from the variables of the script.
     pub(super) fn set_user(&mut self, variables: &BTreeMap<String, String>) {
         self.user = User::of(variables);
+        self.variables.clone_from(variables);
         let name = self.user.as_ref().map(|user| user.name().to_owned());
         self.user_schema = name.or_else(|| variables.get(SUBMITTER).cloned());
+    }
+
+    /// Returns the user of the script, or the role that these settings name.
+    pub(super) fn current_user(&self, settings: &Settings) -> Result<Option<User>, SqlError> {
+        let (login, catalog) = (User::of(&self.variables), self.session.catalog.shared());
+        let name = settings.get(ROLE_SETTING).unwrap_or_default().to_lowercase();
+        let own =
+            login.as_ref().map(User::name).or(self.variables.get(CONNECTED_AS).map(String::as_str));
+        if name == "none" || Some(name.as_str()) == own {
+            return Ok(login);
+        }
+        let identity =
+            catalog.declared(Namespace::Role, &name).or_else(|| self.accounts.identity(&name));
+        let Some(role) =
+            identity.and_then(|identity| Holder::of(identity, catalog, &self.accounts))
+        else {
+            return Err(SqlError::at(
+                SqlErrorCode::InvalidSetting,
+                Span::empty(),
+                format!("there is no role '{name}'"),
+            ));
+        };
+        if let Some(user) = &login {
+            let holder = Holder::new(&user.identity, user.role, catalog, &self.accounts);
+            if !holder.is(&role.identity) {
+                return Err(holder.lacking(&format!("is not a member of '{name}'")));
+            }
+        }
+        Ok(Some(User {
+            identity: role.identity,
+            role: role.role,
+            staged_file: self.variables.get(STAGED_FILE).cloned(),
+        }))
+    }
+
+    /// Chooses the current user of the next statement, and shows it the session through the catalog.
+    pub(super) fn begin_statement(
+        &mut self,
+        statement: Option<&Statement>,
+    ) -> Result<(), SqlError> {
+        // These let a session leave a role that it has lost.
+        let is_free = matches!(
+            statement,
+            Some(Statement::Set { .. } | Statement::Reset(_) | Statement::Transaction(_))
+        );
+        self.user = match self.current_user(&self.session.settings) {
+            Err(_) if is_free => User::of(&self.variables),
+            user => user.map_err(|error| error.with_help("use RESET ROLE"))?,
+        };
+        let snapshot = Snapshot::new(
+            &self.session,
+            self.user.as_ref(),
+            &self.accounts,
+            &self.variables,
+            self.planner.host.clone(),
+        );
+        self.session.client = Client::of(std::sync::Arc::new(snapshot));
+        Ok(())
+    }
+
+    /// Refuses a statement whose jobs, from this step on, would need what only the leader has.
+    pub(super) fn check_runs_on_leader(
+        &self,
+        first: usize,
+        pending: usize,
+    ) -> Result<(), SqlError> {
+        let has_job = self.pending.len() > pending
+            || self.steps.iter().skip(first).any(|timed| matches!(timed.step, Step::Job(_)));
+        if !(has_job && self.session.client.needs_leader()) {
+            return Ok(());
+        }
+        let message = "the tables and functions of pg_catalog, and sequences, are not supported in a statement that runs as a job";
+        Err(unsupported(Span::empty(), message)
+            .with_help("read bounded tables, and write a table without a connector"))
     }
 
     pub(super) fn search_path(&self) -> SearchPath<'_> {

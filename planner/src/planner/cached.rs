@@ -23,7 +23,7 @@ impl Planner {
         let plan = |text: String| {
             let (mut after, script) = (session.clone(), Script { text, ..script.clone() });
             let steps = self.plan_script(&mut after, &script, &Arc::default(), &|_| {}).ok()?;
-            (after == *session).then_some(steps)
+            (after == *session && !after.client.is_used()).then_some(steps)
         };
         if is_exact {
             let own: Vec<_> = shape.holes.iter().map(|hole| hole.value.clone()).collect();

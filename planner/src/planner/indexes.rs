@@ -4,15 +4,18 @@
 
 use std::sync::Arc;
 
-use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition, Uniqueness, short_name};
+use rainstorm_catalog::{Catalog, IndexOrder, Sequence};
+use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
+use crate::define::indexes::rename_index;
 use crate::define::indexes::{indexes_of, new_index};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::privileges::is_visible;
 use crate::query::is_writable;
 use crate::steps::{Step, TimedStep};
+use crate::syntax::TableName;
 use crate::syntax::{IndexClause, IndexCommand};
 use crate::{define, show};
 
@@ -20,9 +23,7 @@ impl ScriptPlanner<'_> {
     pub(super) fn index_command(&mut self, command: &IndexCommand) -> Result<(), SqlErrors> {
         let message = match command {
             IndexCommand::Create { relation, index } => self.create_index(relation, index)?,
-            IndexCommand::DropConstraint { relation, name, if_exists } => {
-                self.drop_constraint(relation, name, *if_exists)?
-            }
+
             IndexCommand::Drop { name, if_exists } => self.drop_index(name, *if_exists)?,
             IndexCommand::Show(relation) => return self.show_indexes(relation.as_ref()),
         };
@@ -50,76 +51,117 @@ impl ScriptPlanner<'_> {
         {
             return Ok(format!("index '{}' already exists", same.name));
         }
-        if let Some(unique) = index.unique {
-            self.check_can_be_unique(&table, unique, relation)?;
+        if index.unique.is_some() {
+            self.check_can_be_unique(&table, relation)?;
         }
-        let message = match index.unique {
-            None | Some(Uniqueness::Index) => format!("index {} created", index.name),
-            Some(_) => format!("table {} altered", table.name),
-        };
+        let (message, mut table) =
+            (format!("index {} created", index.name), Arc::unwrap_or_clone(table));
+        if clause.declaration.is_hash
+            || clause.declaration.columns.iter().any(|order| *order != IndexOrder::default())
+        {
+            table
+                .attributes
+                .declarations
+                .indexes
+                .insert(index.name.clone(), clause.declaration.clone());
+        }
         indexes.push(index);
         self.replace_indexes(&table, &indexes);
         Ok(message)
     }
 
-    fn check_can_be_unique(
+    /// Refuses a new unique index whose table or script cannot have one.
+    pub(super) fn check_can_be_unique(
         &self,
         table: &TableDefinition,
-        unique: Uniqueness,
         name: &Ident,
-    ) -> Result<(), SqlError> {
-        let invalid =
-            |message: String| SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+    ) -> Result<(), SqlErrors> {
+        self.indexable(name)?;
         if !is_writable(table) {
             let message = format!("a unique index on '{}' is not supported", table.name);
             return Err(unsupported(name.span, message)
-                .with_help("only a table that statements write can refuse rows"));
-        }
-        if unique == Uniqueness::PrimaryKey
-            && !(table.primary_key.is_empty() && table.added_key().is_empty())
-        {
-            return Err(invalid(format!("table '{}' already has a PRIMARY KEY", table.name)));
+                .with_help("only a table that statements write can refuse rows")
+                .into());
         }
         // The rows are checked before any step of the script runs.
         let writes = |timed: &TimedStep| matches!(timed.step, Step::Write(_) | Step::Job(_));
         if !self.pending.is_empty() || self.steps.iter().any(writes) {
-            let error = invalid(
-                "this script cannot add a unique index after it has written rows".to_owned(),
-            );
-            return Err(error.with_help("add the index first, or use `rainstorm sql`"));
+            let message = "this script cannot add a unique index after it has written rows";
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+            return Err(error.with_help("add the index first, or use `rainstorm sql`").into());
         }
         Ok(())
     }
 
-    fn drop_constraint(
+    /// Runs ALTER INDEX … RENAME.
+    pub(super) fn rename_index(
         &mut self,
-        relation: &Ident,
-        name: &Ident,
-        if_exists: bool,
+        index: &TableName,
+        to: &Ident,
     ) -> Result<String, SqlErrors> {
-        let table = self.indexable(relation)?;
-        let is_named = |known: &str| known.eq_ignore_ascii_case(&name.value);
-        let mut indexes = table.attributes.indexes.clone();
-        indexes.retain(|index| index.unique.is_none() || !is_named(&index.name));
-        if indexes.len() < table.attributes.indexes.len() {
-            self.replace_indexes(&table, &indexes);
-            return Ok(format!("table {} altered", table.name));
+        match self.rename_part(&index.name, to)? {
+            Some(message) => Ok(message),
+            None if index.if_exists => Ok(format!("index {} does not exist", index.name.value)),
+            None => Err(SqlError::at(
+                SqlErrorCode::UnknownTable,
+                index.name.span,
+                format!("there is no index '{}'", index.name.value),
+            )
+            .into()),
         }
-        let is_key =
-            !table.primary_key.is_empty() && is_named(&format!("{}_pkey", short_name(&table.name)));
-        if is_key || table.constraints.checks.keys().any(|known| is_named(known)) {
-            let message = "ALTER TABLE … DROP of a CHECK, or of the key that a table was \
-                           created with, is not supported";
-            return Err(unsupported(name.span, message)
-                .with_help("create another table and copy the rows")
-                .into());
-        }
-        let message = format!("table '{}' has no constraint '{}'", table.name, name.value);
-        if if_exists {
-            Ok(message)
+    }
+
+    /// Renames an index or the sequence of an identity. Returns `None` if none has that name.
+    pub(super) fn rename_part(
+        &mut self,
+        name: &Ident,
+        to: &Ident,
+    ) -> Result<Option<String>, SqlErrors> {
+        let ((named, short), new) =
+            (self.session.catalog.split(&name.value), self.session.catalog.split(&to.value).1);
+        let schemas =
+            if short == name.value { self.search_path().schemas().to_vec() } else { vec![named] };
+        let tables =
+            [&self.session.temporary, &self.session.catalog].into_iter().flat_map(Catalog::tables);
+        let tables: Vec<_> = tables
+            .filter(|table| table.temporary || schemas.contains(&self.schema_of(table)))
+            .collect();
+        let with_index = |name: &str| {
+            let has_it = |table: &&Arc<TableDefinition>| {
+                table.attributes.indexes.iter().any(|index| index.name == name)
+                    || !table.primary_key.is_empty() && table.key_name() == name
+            };
+            tables.iter().copied().find(has_it).map(|table| TableDefinition::clone(table))
+        };
+        let table = if let Some(mut table) = with_index(short) {
+            rename_index(&mut table, short, new);
+            table
+        } else if let Some((table, column)) = self.identity_with_sequence(name) {
+            let (sequence, mut table) = (table.sequence_of(&column), Arc::unwrap_or_clone(table));
+            table.declare(&column, |declared| {
+                declared.sequence = sequence.map(|own| Sequence { name: new.to_owned(), ..own });
+            });
+            table
         } else {
-            Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into())
+            return Ok(None);
+        };
+        if with_index(new).is_some() {
+            return Err(SqlError::at(
+                SqlErrorCode::Exists,
+                to.span,
+                format!("index '{new}' already exists"),
+            )
+            .into());
         }
+        if let Some(user) = self
+            .holder()
+            .filter(|user| !table.temporary && !user.owns(Namespace::Relation, &table.name))
+        {
+            return Err(user.lacking(&format!("does not own the table of '{short}'")).into());
+        }
+        let message = format!("{short} renamed to {new}");
+        self.put_table(table);
+        Ok(Some(message))
     }
 
     /// Finds a table or view that can get an index.
@@ -163,7 +205,12 @@ impl ScriptPlanner<'_> {
                 .iter()
                 .filter(|it| is_visible(Namespace::Relation, &it.0.name))
                 .map(|(_, index)| index.name.as_str());
-            let error = SqlError::at(SqlErrorCode::UnknownTable, name.span, message);
+            let code = if self.session.settings.is_postgres() {
+                SqlErrorCode::UnknownObject
+            } else {
+                SqlErrorCode::UnknownTable
+            };
+            let error = SqlError::at(code, name.span, message);
             return Err(error.with_suggestion(suggest(&name.value, known)).into());
         };
         let mut indexes = table.attributes.indexes.clone();
@@ -182,10 +229,14 @@ impl ScriptPlanner<'_> {
     }
 
     fn replace_indexes(&mut self, table: &TableDefinition, indexes: &[Index]) {
-        let (mut table, session) = (table.clone(), &mut self.session);
+        let mut table = table.clone();
         table.attributes.indexes = indexes.to_vec();
-        let layer = if table.temporary { &mut session.temporary } else { &mut session.catalog };
-        layer.put_relation(Relation::Table(Arc::new(table)));
+        table
+            .attributes
+            .declarations
+            .indexes
+            .retain(|name, _| indexes.iter().any(|index| index.name == *name));
+        self.put_table(table);
     }
 
     fn show_indexes(&mut self, relation: Option<&Ident>) -> Result<(), SqlErrors> {

@@ -170,6 +170,17 @@ impl ScriptPlanner<'_> {
                 let is_logical = table.mirror().is_some() && column.is_logical();
                 Some((column.data_type.clone(), is_logical.then(|| column.declared.clone())))
             };
+            let is_nullable = |table: &TableDefinition| {
+                table.managed().is_some_and(|stored| {
+                    stored
+                        .schema
+                        .field_with_name(&name)
+                        .is_ok_and(arrow::datatypes::Field::is_nullable)
+                })
+            };
+            if query::is_writable(old) && is_nullable(new) && !is_nullable(old) {
+                return Some(format!("relies on its column '{name}' being NOT NULL"));
+            }
             match type_in(&stored_new) {
                 None if name == ROW_ID => return Some("relies on its key".to_owned()),
                 None => return Some(format!("reads its column '{name}'")),

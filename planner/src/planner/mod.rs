@@ -9,17 +9,21 @@ mod explain;
 mod external;
 mod follow;
 mod grants;
+mod identities;
 mod indexes;
 mod inputs;
 mod jobs;
 mod listings;
 mod materialized;
+mod migrations;
 mod mutable;
+mod objects;
 mod parameters;
 mod past;
 mod prepared;
 mod replace;
 mod schemas;
+mod set;
 mod sinks;
 mod sources;
 mod subscriptions;
@@ -49,10 +53,10 @@ use crate::mirrored;
 use crate::parse::names::Qualified;
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
+use crate::pg_catalog::{Host, POSTGRES_PORT};
 use crate::privileges::{Accounts, Needs};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_result;
-use crate::settings::{InvalidSetting, SetOutcome};
 use crate::steps::{PipelineStep, RUN_ID, Script, Step, TimedStep};
 use crate::stored::StoredCatalog;
 use crate::syntax::{DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand};
@@ -73,6 +77,7 @@ pub struct Planner {
     functions: Arc<Registry>,
     accounts: Accounts,
     needs: Needs,
+    host: Option<Arc<dyn Host>>,
 }
 
 impl Planner {
@@ -80,7 +85,7 @@ impl Planner {
     #[must_use]
     pub fn new(clock: &ClockRef) -> Self {
         let (accounts, needs) = Default::default();
-        Self { functions: Arc::new(registry(clock)), accounts, needs }
+        Self { functions: Arc::new(registry(clock)), accounts, needs, host: None }
     }
 
     /// Returns a planner for one script, which knows the users and adds to `needs` the privileges that
@@ -89,6 +94,13 @@ impl Planner {
     #[must_use]
     pub fn with_accounts(&self, accounts: &Accounts, needs: &Needs) -> Self {
         Self { accounts: accounts.clone(), needs: needs.clone(), ..self.clone() }
+    }
+
+    /// Returns a planner for one script, whose functions have their effects through `host`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_host(self, host: Arc<dyn Host>) -> Self {
+        Self { host: Some(host), ..self }
     }
 
     /// Returns the registry of built-in functions, which plans refer to by name.
@@ -130,7 +142,12 @@ impl Planner {
             let is_postgres = session.settings.is_postgres();
             let annotate =
                 |tokens: &[_]| (parse::has_bare_decimal(tokens), Qualified::among(tokens));
-            let statements = parse::parse_annotated(template.text(), is_postgres, annotate)?;
+            let statements = parse::parse_annotated(
+                template.text(),
+                is_postgres,
+                script.variables.contains_key(POSTGRES_PORT),
+                annotate,
+            )?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             run.is_named = statements.iter().any(|(it, _)| writes::names_job(&it.statement));
@@ -205,8 +222,10 @@ struct ScriptPlanner<'a> {
     base_directory: &'a str,
     /// The value of [`RUN_ID`].
     run_id: Option<&'a str>,
-    /// `None` for a script with the rights of the cluster key.
+    /// The current user. It is `None` for a script with the rights of the cluster key.
     user: Option<User>,
+    /// The variables of the script, which name its client.
+    variables: BTreeMap<String, String>,
     /// What `$user` means in the search path.
     user_schema: Option<String>,
     /// The users, as the earlier statements leave them.
@@ -240,6 +259,7 @@ impl<'a> ScriptPlanner<'a> {
             base_directory,
             run_id: None,
             user: None,
+            variables: BTreeMap::new(),
             user_schema: None,
             accounts: planner.accounts.clone(),
             rebuilds: Vec::new(),
@@ -275,8 +295,14 @@ impl<'a> ScriptPlanner<'a> {
     fn examined_statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         self.serve_waiting_tables(&parsed.statement);
         mirrored::take_warnings();
-        let first = self.steps.len();
-        self.authorized_statement(parsed)?;
+        self.begin_statement(Some(&parsed.statement))?;
+        let (first, pending) = (self.steps.len(), self.pending.len());
+        self.authorized_statement(self.reading_identity(parsed).as_ref().unwrap_or(parsed))?;
+        // The first job may be that of the earlier INSERTs.
+        self.check_runs_on_leader(
+            first + usize::from(pending > 0 && self.pending.is_empty()),
+            pending,
+        )?;
         let own = self.steps.split_off(first.min(self.steps.len()));
         for message in mirrored::take_warnings() {
             self.push(Step::Warning { message });
@@ -308,7 +334,13 @@ impl<'a> ScriptPlanner<'a> {
         let before = (!checks_itself).then(|| self.session.catalog.clone());
         let temporary =
             uncommitted::reads_rows(&parsed.statement).then(|| self.inline_uncommitted());
+        let earlier =
+            (!uncommitted::reads_rows(&parsed.statement)).then(|| self.session.catalog.clone());
         self.dispatch(parsed)?;
+        if let Some(earlier) = earlier {
+            self.follow_dropped(&earlier);
+            self.name_parts_apart(&earlier);
+        }
         temporary.flatten().inspect(|before| self.forget_inlined(before));
         self.await_rebuilds();
         if let Some(before) = before {
@@ -379,8 +411,10 @@ impl<'a> ScriptPlanner<'a> {
     fn select(&mut self, select: &Query, span: Span) -> Result<(), SqlErrors> {
         self.flush()?;
         self.check_reached(span)?;
-        let (resolved, labels) = resolve_result(self.context(), select)?;
-        let mut step = query::plan_select(self.context(), &resolved, RowOrder::Shown)?;
+        let (session, select) = crate::resolve::in_own_dialect(&self.session, select);
+        let context = QueryContext { session: &session, ..self.context() };
+        let (resolved, labels) = resolve_result(context, &select)?;
+        let mut step = query::plan_select(context, &resolved, RowOrder::Shown)?;
         query::label_step(&mut step, &labels);
         self.push(step);
         Ok(())
@@ -442,41 +476,6 @@ impl<'a> ScriptPlanner<'a> {
         for message in warnings {
             self.push(Step::Warning { message });
         }
-        Ok(())
-    }
-
-    /// A job has one value for each setting, so a change starts a new job.
-    fn set(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
-        let refused = |key: &Ident, error: InvalidSetting| SqlError::from(error).or_at(key.span);
-        let mut settings = self.session.settings.clone();
-        let step = match statement {
-            Statement::Set { key, .. } if key.value == transaction::SETTING => {
-                let message = "only BEGIN opens a transaction";
-                return Err(SqlError::at(SqlErrorCode::InvalidSetting, key.span, message).into());
-            }
-            Statement::Set { key, value } => {
-                match settings.set(&key.value, value).map_err(|error| refused(key, error))? {
-                    SetOutcome::Holds(message) => Step::Done { message },
-                    SetOutcome::MakesNoDifference(message) => Step::Warning { message },
-                }
-            }
-            Statement::Reset(Some(key)) => {
-                settings.reset(&key.value).map_err(|error| refused(key, error))?;
-                Step::Done { message: format!("{} reset", key.value) }
-            }
-            _ => {
-                settings.reset_all();
-                Step::Done { message: "all settings reset".to_owned() }
-            }
-        };
-        if !settings.list().eq(self.session.settings.list()) {
-            self.flush()?;
-        }
-        if settings.reads() != self.session.settings.reads() {
-            self.push(Step::Reading(settings.reads()));
-        }
-        self.session.settings = settings;
-        self.push(step);
         Ok(())
     }
 

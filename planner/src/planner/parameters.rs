@@ -29,6 +29,9 @@ impl Planner {
     pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
         let mut run = ScriptPlanner::new(self, session, &script.base_directory);
         run.set_user(&script.variables);
+        if run.begin_statement(None).is_err() {
+            return Types::new();
+        }
         run.inline_uncommitted();
         run.parameter_fields(&script.text)
     }
@@ -37,7 +40,12 @@ impl Planner {
 impl ScriptPlanner<'_> {
     pub(super) fn parameter_fields(&self, sql: &str) -> Types {
         let mut types = Types::new();
-        let parsed = parse::parse_annotated(sql, self.context().is_postgres(), Qualified::among);
+        let parsed = parse::parse_annotated(
+            sql,
+            self.context().is_postgres(),
+            self.variables.contains_key(crate::pg_catalog::POSTGRES_PORT),
+            Qualified::among,
+        );
         for (parsed, qualified) in parsed.unwrap_or_default() {
             if let Ok(parsed) = self.search_path().apply(&parsed, &qualified)
                 && let Ok(_reading) = self.authorize(self.holder().as_ref(), &parsed.statement)
@@ -51,7 +59,10 @@ impl ScriptPlanner<'_> {
 
 fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Types) {
     match statement {
-        Statement::Query(query) => of_query(context, query, types),
+        Statement::Query(query) => {
+            let (session, query) = crate::resolve::in_own_dialect(context.session, query);
+            of_query(QueryContext { session: &session, ..context }, &query, types);
+        }
         Statement::Insert(inserts) => inserts.iter().for_each(|it| of_insert(context, it, types)),
         Statement::Table(command) if let TableCommand::Write(write) = &**command => {
             of_write(context, write, types);

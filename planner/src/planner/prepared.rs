@@ -91,7 +91,9 @@ impl ScriptPlanner<'_> {
 
     fn plan_text(&mut self, sql: &str) -> Result<(), SqlErrors> {
         let is_postgres = self.context().is_postgres();
-        for (parsed, qualified) in parse::parse_annotated(sql, is_postgres, Qualified::among)? {
+        for (parsed, qualified) in
+            parse::parse_annotated(sql, is_postgres, false, Qualified::among)?
+        {
             let parsed = self.search_path().apply(&parsed, &qualified)?;
             self.authorized_statement(&parsed)?;
         }

@@ -208,6 +208,11 @@ impl ScriptPlanner<'_> {
     ) -> Result<String, SqlErrors> {
         let TableName { name, if_exists } = name;
         let is_own = define::is_own(&self.session, &name.value);
+        if let (Destination::Name(to), false) = (to, is_own)
+            && let Some(message) = self.rename_part(name, to)?
+        {
+            return Ok(message);
+        }
         if *if_exists && !is_own {
             return Ok(format!("{} {} does not exist", kind.unwrap_or("table"), name.value));
         }

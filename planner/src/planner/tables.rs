@@ -49,6 +49,7 @@ impl ScriptPlanner<'_> {
             TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
             TableCommand::Purge { drop, cascades } => self.purge(drop, *cascades, span),
             TableCommand::Write(write) => self.write(write, span),
+            TableCommand::Object(command) => self.object_command(command, span),
             TableCommand::With(statement) => self.writing_with(statement, span),
             TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
         }
@@ -63,12 +64,17 @@ impl ScriptPlanner<'_> {
     }
 
     /// Finds the table that a statement changes.
-    fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
+    pub(super) fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
         let kind = match self.relation(name)?.kind() {
             RelationKind::Table(table) if table.generation().is_some() => {
                 "read-only table of a source"
             }
-            RelationKind::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
+            RelationKind::Table(table) if let Some(kind) = table.kind_of_holder() => kind,
+            RelationKind::Table(table)
+                if !table.is_system() && crate::pg_schema::table_oid(table).is_none() =>
+            {
+                return Ok(Arc::clone(table));
+            }
             RelationKind::Table(_) => "system table",
             other => other.name(),
         };
@@ -79,6 +85,9 @@ impl ScriptPlanner<'_> {
 
     fn alter(&mut self, name: &TableName, alteration: &Alteration) -> Result<(), SqlErrors> {
         let table = self.changed_table(&name.name)?;
+        if let Alteration::Actions(actions) = alteration {
+            return self.migrate(&table, actions, &name.name);
+        }
         let (definer, span) = (self.definer(true), name.name.span);
         let before = self.session.catalog.clone();
         let altered = definer.alter_table(&mut self.session, &table, alteration, span)?;
@@ -92,12 +101,22 @@ impl ScriptPlanner<'_> {
             define::check_views_intact(&before, &self.session.catalog)?;
         }
         self.push(Step::Done { message: format!("table {} altered", table.name) });
-        self.warn_of_sinks(&table.name);
-        let known = define::warnings_of(&table);
-        for message in define::warnings_of(&altered).into_iter().filter(|it| !known.contains(it)) {
+        self.warn_after_alteration(&table, &altered);
+        Ok(())
+    }
+
+    pub(super) fn warn_after_alteration(
+        &mut self,
+        before: &TableDefinition,
+        after: &TableDefinition,
+    ) {
+        self.warn_of_sinks(&before.name);
+        let known = define::warnings_of(before);
+        for message in
+            define::warnings_of(after).into_iter().filter(|warning| !known.contains(warning))
+        {
             self.push(Step::Warning { message });
         }
-        Ok(())
     }
 
     fn maintain(
@@ -126,6 +145,7 @@ impl ScriptPlanner<'_> {
         }
         let (source, labels) = resolve_result(self.context(), query)?;
         let schema = query::labelled(&*query::query_schema(self.context(), &source)?, &labels);
+        let create = &define::with_enum_columns(self.context(), create, query, &schema);
         let mut session = self.session.clone();
         let TableFromQuery { table, replaced, columns, chosen_path } = self
             .definer(true)
@@ -140,7 +160,8 @@ impl ScriptPlanner<'_> {
             source: Box::new(source),
         };
         // The query does not see the new table, which may hide or replace one that it reads.
-        if table.enforced_feature().is_some() || self.past.is_some() {
+        let needs_leader = self.session.client.needs_leader() && query::is_writable(&table);
+        if table.enforced_feature().is_some() || self.past.is_some() || needs_leader {
             self.check_takes_past(&table, create.name.span)?;
             let bound = BoundWrite::of_insert(self.context(), &insert, &table)?;
             self.flush()?;
@@ -166,6 +187,9 @@ impl ScriptPlanner<'_> {
         }
         let created = self.definer(true).create_managed(&mut self.session, create, self.run_id)?;
         self.confirm(created.table, created.replaced, created.chosen_path);
+        for message in define::foreign_key_warnings(&create.options) {
+            self.push(Step::Warning { message });
+        }
         Ok(())
     }
 
@@ -207,7 +231,7 @@ impl ScriptPlanner<'_> {
     }
 }
 
-/// Returns whether an alteration changes only columns, or options that running views can adopt.
+/// Returns whether an alteration changes only options that running views can adopt.
 fn views_can_follow(
     alteration: &Alteration,
     before: &TableDefinition,
@@ -222,7 +246,6 @@ fn views_can_follow(
         options
     };
     match alteration {
-        Alteration::Add(_, None) | Alteration::DropColumns(_) => true,
         Alteration::Set(_) | Alteration::Reset(_) => {
             let mut keys = before.options.keys().chain(after.options.keys());
             let differs = |key: &String| before.options.get(key) != after.options.get(key);

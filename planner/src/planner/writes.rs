@@ -151,7 +151,13 @@ impl ScriptPlanner<'_> {
             return BoundWrite::bind(self.context(), &Write::of_insert(insert), table).map(Some);
         }
         let may_write = self.is_never_restored() && !self.needs_jobs;
-        Ok(may_write.then(|| BoundWrite::without_job(self.context(), insert, table)).flatten())
+        let bound =
+            may_write.then(|| BoundWrite::without_job(self.context(), insert, table)).flatten();
+        // Only planning shows whether the rows come from the catalog.
+        if bound.is_none() && self.must_write(inserts) {
+            return BoundWrite::bind(self.context(), &Write::of_insert(insert), table).map(Some);
+        }
+        Ok(bound)
     }
 
     fn only_insert<'a>(
@@ -175,7 +181,8 @@ impl ScriptPlanner<'_> {
         self.only_insert(inserts).is_some_and(|(_, table)| {
             table.enforced_feature().is_some()
                 || self.past.is_some()
-                || self.is_in_transaction() && query::is_writable(table)
+                || (self.is_in_transaction() || self.session.client.needs_leader())
+                    && query::is_writable(table)
         })
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::{Location, Span, Token};
+use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use super::{Value, ValueType};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -121,8 +121,16 @@ impl StatementText {
     #[doc(hidden)]
     #[must_use]
     pub fn defines(&self) -> bool {
-        use Keyword::{ALTER, COMMENT, CREATE, DROP, GRANT, REVOKE};
-        matches!(self.keyword(0), CREATE | ALTER | DROP | GRANT | REVOKE | COMMENT)
+        use Keyword::{ALTER, COMMENT, CREATE, DO, DROP, GRANT, REVOKE};
+        matches!(self.keyword(0), CREATE | ALTER | DROP | GRANT | REVOKE | COMMENT | DO)
+    }
+
+    /// Returns whether the PostgreSQL port reads it in PostgreSQL's dialect, because it queries the catalog.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_catalog_query(&self) -> bool {
+        let tokens: Vec<_> = self.tokens().cloned().map(TokenWithSpan::wrap).collect();
+        parse::is_catalog_query(&tokens, true)
     }
 
     /// Returns the tokens, without whitespace and comments.

@@ -34,6 +34,11 @@ impl Accounts {
         format!("{name}:{}", self.new_id)
     }
 
+    /// Returns the name and the role of each user.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&str, Role)> {
+        self.by_name.iter().map(|(name, (_, role))| (name.as_str(), *role))
+    }
+
     /// Returns the identity of the user with this name.
     pub(crate) fn identity(&self, name: &str) -> Option<&str> {
         self.by_name.get(name).map(|(identity, _)| identity.as_str())

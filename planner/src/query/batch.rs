@@ -32,7 +32,6 @@ use crate::rewrite::{
     JoinOrder, Optimization, correlated, guard_plan, last_taken_number, nested_fields,
     optimize_batch,
 };
-use crate::settings::Settings;
 use crate::stream::{
     AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
 };
@@ -93,13 +92,13 @@ impl BatchPlan {
             .and_then(|()| refuse_second_reading(&plan))
             .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
         let how = Optimization::of(context, query);
-        Ok(Self::optimize(plan, rejects, &context.session.settings, how).map_err(diagnose)?)
+        Ok(Self::optimize(plan, rejects, context, how).map_err(diagnose)?)
     }
 
     fn optimize(
         plan: LogicalPlan,
         rejects: &Rejects,
-        settings: &Settings,
+        context: QueryContext<'_>,
         mut how: Optimization,
     ) -> Result<Self> {
         let is_serial = arrival::depends_on_arrival(&plan)?;
@@ -117,8 +116,10 @@ impl BatchPlan {
         let optimized = without_empty_relations(optimized)?
             .rewrite_up(nested_fields::prune_nested_fields)?
             .data;
+        let optimized = context.session.client.with_rows(optimized, context)?;
         let filtered = with_filters_at_sources(constants::hide_equalities(optimized)?)?;
-        let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };
+        let parallelism =
+            if is_serial { 1 } else { context.session.settings.parallelism().unwrap_or(1) };
         let query =
             Arc::new(BatchQuery { plan: with_sources(filtered, rejects)?.into(), parallelism });
         Ok(Self { plan, query })

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::ViewDefinition;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Query;
@@ -39,13 +40,11 @@ pub(crate) use self::maintenance::plan_maintenance;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
 pub(crate) use self::subscription::{bind_row_filter, timestamp_of};
-pub(crate) use self::system::functions;
+pub(crate) use self::system::{functions, query_of};
 pub(crate) use self::write::{
     BoundWrite, assignments, bind_check, check_default, is_writable, parameter_query,
     plan_writing_with, returning_query, written_table,
 };
-use rainstorm_catalog::ViewDefinition;
-
 use crate::analyzer::analyze;
 use crate::bind::{RowOrder, bind_query, bind_view};
 use crate::context::QueryContext;

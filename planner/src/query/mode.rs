@@ -46,6 +46,8 @@ pub(super) struct Inputs {
     /// Whether the query has a pattern, a Python function or a source of changes, which the batch engine lacks.
     needs_streaming: bool,
     calls_python: bool,
+    /// Whether it has a table or a function of the catalog, which only the batch engine on the leader runs.
+    pub(super) needs_leader: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
     /// The name of a table with a dead-letter table, which only a streaming job can write.
@@ -65,6 +67,7 @@ impl Inputs {
             reads_pipe: false,
             needs_streaming: false,
             calls_python: !called_functions(plan)?.is_empty(),
+            needs_leader: false,
             ordered_calls: Vec::new(),
             with_dead_letters: None,
         };
@@ -73,6 +76,7 @@ impl Inputs {
                 node_of::<TemporalTable>(node).is_some_and(|it| it.time == AsOf::Condition);
             inputs.suits_batch |= is_as_of || suits_batch(node)?;
             inputs.needs_streaming |= node_of::<Recognize>(node).is_some();
+            inputs.needs_leader |= uses_catalog(node)?;
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
                     Some(table) => {
@@ -167,6 +171,7 @@ pub(super) fn choose<S, B>(
         return with_dead_letters(table, inputs, stream).map(Planned::Stream);
     }
     match (mode, &inputs.unbounded) {
+        (_, None) if inputs.needs_leader && !inputs.needs_streaming => Ok(Planned::Batch(batch()?)),
         (_, None) if inputs.needs_streaming => {
             stream(Coverage::All).map(Planned::Stream).map_err(|mut refused| {
                 let unsupported =
@@ -275,4 +280,13 @@ fn with_other_reason(mut refused: SqlErrors, batch: &BatchError) -> SqlErrors {
 
 fn is_unsupported(errors: &SqlErrors) -> bool {
     errors.0.iter().all(|error| error.code == SqlErrorCode::Unsupported)
+}
+
+/// Returns whether a node has a table or a function of PostgreSQL's catalog.
+fn uses_catalog(node: &LogicalPlan) -> datafusion::common::Result<bool> {
+    match node {
+        LogicalPlan::TableScan(scan) => Ok(CatalogTable::definition_of(&scan.source)
+            .is_some_and(|table| crate::pg_schema::is_virtual(table))),
+        _ => crate::walk::any_part(node, crate::pg_schema::is_call),
+    }
 }

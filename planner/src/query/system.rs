@@ -86,6 +86,7 @@ fn fill(context: QueryContext<'_>, plan: LogicalPlan, follows: bool) -> Result<L
 /// Returns a session system table with its rows filled in, or `None` for other tables.
 fn filled(context: QueryContext<'_>, table: &TableDefinition) -> Option<TableDefinition> {
     table.options.get("rows").filter(|rows| rows.is_empty())?;
+    crate::pg_schema::table_oid(table).is_none().then_some(())?;
     let line = |row: &Value| {
         let names = table.columns.iter().map(|column| column.name.clone());
         let values = row.as_array().into_iter().flatten().cloned();
@@ -121,8 +122,14 @@ fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
         }
         "information_schema.views" => {
             let row = |(schema, name, relation): Named<'_>| {
-                matches!(relation, Relation::View(_))
-                    .then(|| json!([DATABASE, schema, name, query_of(session, relation)]))
+                matches!(relation, Relation::View(_)).then(|| {
+                    json!([
+                        DATABASE,
+                        schema,
+                        name,
+                        query_of(session, relation, !SearchPath::of(session, None).is_public())
+                    ])
+                })
             };
             relations.filter_map(row).collect()
         }
@@ -146,8 +153,8 @@ fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
     own.chain(system)
 }
 
-/// Returns the query of a view. Unless the search path is `public`, all its tables have their schemas.
-fn query_of(session: &Session, relation: &Relation) -> Option<String> {
+/// Returns the query of a view. With `qualifies`, all its tables have their schemas.
+pub(crate) fn query_of(session: &Session, relation: &Relation, qualifies: bool) -> Option<String> {
     let (mut sql, is_postgres) = match relation.kind() {
         RelationKind::Table(_) => return None,
         RelationKind::View(view) => (view.query_sql.clone(), view.is_postgres()),
@@ -155,7 +162,7 @@ fn query_of(session: &Session, relation: &Relation) -> Option<String> {
             (view.query.clone(), crate::settings::Settings::is_postgres_view(&view.record.settings))
         }
     };
-    if !SearchPath::of(session, None).is_public() {
+    if qualifies {
         let is_shared = |name: &str| session.relation(name).is_some_and(|it| !it.is_temporary());
         let schema_of = |name: &Ident, _| {
             (is_shared(&name.value) && !name.value.contains('.')).then(|| PUBLIC.to_owned())
@@ -181,7 +188,10 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
     let own = session.layers().find(|layer| layer.exact_relation(full).is_some());
     let uses = own.map(|layer| inputs(session, layer, full)).unwrap_or_default();
     let owner = own.and_then(|layer| layer.owner(Namespace::Relation, full)).map(name_of);
-    let (query, temporary) = (query_of(session, relation), relation.is_temporary());
+    let (query, temporary) = (
+        query_of(session, relation, !SearchPath::of(session, None).is_public()),
+        relation.is_temporary(),
+    );
     match relation {
         Relation::Table(table) => {
             let table = table.seen_with(context.semantics());
@@ -246,7 +256,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
 
 fn described_columns(table: &TableDefinition) -> Vec<Value> {
     let columns = table.columns.iter().map(|column| {
-        let is_nullable = column.nullable && !table.added_key().contains(&column.name);
+        let is_nullable = !table.requires(column);
         described_column(&column.field().with_nullable(is_nullable), column.comment.as_ref())
     });
     columns.collect()

@@ -139,3 +139,35 @@ fn widen(body: &mut SetExpr, index: usize, name: &str) -> bool {
         _ => false,
     }
 }
+
+/// Returns the refusal of a WITH query that calls `nextval` and is read twice. Each read would run it.
+pub(super) fn repeated_nextval(query: &Query) -> Option<SqlError> {
+    struct Reads<'a>(&'a str, usize);
+
+    impl Visitor for Reads<'_> {
+        type Break = ();
+
+        fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<()> {
+            let is_named = matches!(&relation.0[..], [only] if only.as_ident().is_some_and(|name| name.value.eq_ignore_ascii_case(self.0)));
+            self.1 += usize::from(is_named);
+            if self.1 > 1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        }
+    }
+
+    let is_nextval = |expr: &Expr| match expr {
+        Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nextval") => {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    };
+    let with = query.with.as_ref().filter(|with| !with.recursive)?;
+    let cte = with.cte_tables.iter().find(|cte| {
+        visit_expressions(&*cte.query, is_nextval).is_break()
+            && visit(query, &mut Reads(&cte.alias.name.value, 0)).is_break()
+    })?;
+    let error = unsupported(
+        cte.alias.name.span,
+        "reading a WITH query that calls nextval twice is not supported",
+    );
+    Some(error.with_help("INSERT its rows in a WITH query, and read what that returns"))
+}

@@ -44,7 +44,7 @@ pub(crate) fn parse_constraint(sql: &str, is_postgres: bool) -> Result<Expr, Sql
     Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).into())
 }
 
-/// Resolves the DEFAULT that a statement gives to a column.
+/// Resolves the DEFAULT that a statement gives to a column. Also returns the sequences that it uses.
 ///
 /// # Errors
 /// If it is not an expression without columns and subqueries.
@@ -53,7 +53,7 @@ pub(crate) fn resolve_default(
     table: &TableDefinition,
     column: &str,
     sql: &str,
-) -> Result<Expr, SqlErrors> {
+) -> Result<(Expr, Vec<String>), SqlErrors> {
     let mut expr = parse_constraint(sql, context.is_postgres())?;
     let (mut resolver, scope) =
         (Resolver { is_stored: true, ..Resolver::over(context, &expr) }, Scope::default());
@@ -62,7 +62,8 @@ pub(crate) fn resolve_default(
         resolver.assign(&mut expr, &kind, &Target::of(table, column));
     }
     resolver.names(&mut expr, &scope);
-    resolver.finish(expr)
+    let sequences = std::mem::take(&mut resolver.sequences);
+    resolver.finish((expr, sequences))
 }
 
 /// Resolves the CHECK that a statement gives to a table.
@@ -79,6 +80,17 @@ pub(crate) fn resolve_check(
     let columns = Columns::of_table(table);
     resolver
         .expressions(&mut expr, &Scope::of(RelationScope { columns, ..RelationScope::default() }));
+    if context.session.client.is_used()
+        && rainstorm_catalog::in_syntax(&expr)
+            .iter()
+            .any(|call| resolver.is_catalog_function(&call.name))
+    {
+        return Err(crate::error::unsupported(
+            Span::empty(),
+            "a function of the session or the catalog is not supported in a CHECK",
+        )
+        .into());
+    }
     resolver.finish(expr)
 }
 

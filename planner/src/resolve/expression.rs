@@ -214,6 +214,7 @@ impl Resolver<'_> {
         let functions = self.context.functions;
         let known = self.context.session.function(&name.value).is_some()
             || is_built_in(functions, &name.value)
+            || self.is_catalog_function(&name.value)
             || is_marker(&name.value);
         if has_wildcard(&function.args) && !name.value.eq_ignore_ascii_case("count") {
             let message = format!("{} does not take *", name.value.to_uppercase());

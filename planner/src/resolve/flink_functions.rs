@@ -74,7 +74,9 @@ pub(super) fn refuse_table_function(factor: &TableFactor) -> Option<SqlError> {
         _ => return None,
     };
     let upper = name.to_string().replace(['`', '"'], "").to_uppercase();
-    if WINDOW_FUNCTIONS.contains(&upper.as_str()) {
+    if WINDOW_FUNCTIONS.contains(&upper.as_str())
+        || crate::pg_schema::is_function(&upper.to_lowercase())
+    {
         return None;
     }
     refuse_function(&upper, name.span()).or_else(|| {

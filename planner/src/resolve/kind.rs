@@ -38,7 +38,22 @@ pub(super) enum Kind {
     Uuid,
     Json,
     Jsonb,
+    /// The id of an object in the catalog.
+    Oid,
+    /// Such an id that is shown as a name, with the name of its type, such as `regclass`.
+    Named(&'static str),
+    Name,
+    /// PostgreSQL's `"char"`.
+    Char,
+    /// An enum type, with its exact name.
+    Enum(std::sync::Arc<str>),
     Array(Box<Self>),
+    /// An array of `pg_index` or `pg_proc`, whose subscripts start at 0. Unless it has been cast to an array,
+    /// it is shown with spaces between its elements.
+    Vector {
+        element: Box<Self>,
+        is_cast: bool,
+    },
     /// A row that the expression itself constructs.
     Record(Vec<Self>),
     /// A type that PostgreSQL lacks, or that only binding knows.
@@ -47,7 +62,15 @@ pub(super) enum Kind {
 }
 
 /// Each kind with its name in PostgreSQL's SQL, and with that in its catalog.
-const NAMES: [(Kind, &str, &str); 19] = [
+const NAMES: [(Kind, &str, &str); 27] = [
+    (Kind::Oid, "oid", "oid"),
+    (Kind::Named("regclass"), "regclass", "regclass"),
+    (Kind::Named("regtype"), "regtype", "regtype"),
+    (Kind::Named("regproc"), "regproc", "regproc"),
+    (Kind::Named("regnamespace"), "regnamespace", "regnamespace"),
+    (Kind::Named("regrole"), "regrole", "regrole"),
+    (Kind::Name, "name", "name"),
+    (Kind::Char, "\"char\"", "\"char\""),
     (Kind::Boolean, "boolean", "bool"),
     (Kind::SmallInt, "smallint", "int2"),
     (Kind::Int, "integer", "int4"),
@@ -106,6 +129,10 @@ impl Kind {
     /// Returns the kind of a column, which its Arrow type alone may not tell.
     pub(super) fn of_column(declared: &str, data_type: &DataType) -> Self {
         match Self::of_arrow(data_type) {
+            // Only the tables of the catalog declare their types in lower case.
+            _ if declared.starts_with(|first: char| !first.is_ascii_uppercase()) => {
+                Self::named(declared)
+            }
             kind if *kind.leaf() == Self::Text && declared != "STRING" => Self::named(declared),
             kind => kind,
         }
@@ -122,6 +149,10 @@ impl Kind {
             (Some((kind, ..)), _) => kind.clone(),
             (None, "varchar" | "char" | "character" | "character varying") => Self::Varchar,
             (None, "timestamptz") => Self::Instant,
+            (None, vector @ ("int2vector" | "oidvector")) => Self::Vector {
+                element: Box::new(Self::named(vector.trim_end_matches("vector"))),
+                is_cast: false,
+            },
             _ => type_from_text(sql).map_or(Self::Other, |data_type| Self::of_arrow(&data_type)),
         }
     }
@@ -132,20 +163,28 @@ impl Kind {
             Self::Boolean => DataType::Boolean,
             Self::SmallInt => DataType::Int16,
             Self::Int => DataType::Int32,
-            Self::BigInt => DataType::Int64,
+            Self::BigInt | Self::Oid | Self::Named(_) => DataType::Int64,
             Self::Decimal | Self::Numeric => BARE,
             Self::Real => DataType::Float32,
             Self::Double => DataType::Float64,
-            Self::Untyped | Self::Text | Self::Varchar | Self::Uuid | Self::Json | Self::Jsonb => {
-                DataType::Utf8View
-            }
+            Self::Untyped
+            | Self::Text
+            | Self::Varchar
+            | Self::Name
+            | Self::Char
+            | Self::Enum(_)
+            | Self::Uuid
+            | Self::Json
+            | Self::Jsonb => DataType::Utf8View,
             Self::Bytes => DataType::Binary,
             Self::Date => DataType::Date32,
             Self::Time => DataType::Time32(TimeUnit::Millisecond),
             Self::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
             Self::Instant => instant_type(TimeUnit::Microsecond),
             Self::Interval => DataType::Interval(IntervalUnit::MonthDayNano),
-            Self::Array(element) => DataType::new_list(element.arrow(), true),
+            Self::Array(element) | Self::Vector { element, .. } => {
+                DataType::new_list(element.arrow(), true)
+            }
             Self::Record(_) | Self::Other => DataType::Null,
         }
     }
@@ -155,7 +194,11 @@ impl Kind {
     }
 
     pub(super) fn element(&self) -> Option<&Self> {
-        if let Self::Array(element) = self { Some(element) } else { None }
+        if let Self::Array(element) | Self::Vector { element, .. } = self {
+            Some(element)
+        } else {
+            None
+        }
     }
 
     /// Returns the kind itself, or that of the innermost elements of an array.
@@ -169,7 +212,15 @@ impl Kind {
     }
 
     pub(super) fn is_integer(&self) -> bool {
-        matches!(self, Self::SmallInt | Self::Int | Self::BigInt)
+        matches!(self, Self::SmallInt | Self::Int | Self::BigInt) || self.is_oid()
+    }
+
+    pub(super) fn is_oid(&self) -> bool {
+        matches!(self, Self::Oid | Self::Named(_))
+    }
+
+    pub(super) fn is_enum(&self) -> bool {
+        matches!(self, Self::Enum(_))
     }
 
     pub(super) fn is_decimal(&self) -> bool {
@@ -181,11 +232,11 @@ impl Kind {
     }
 
     pub(super) fn is_number(&self) -> bool {
-        NUMBERS.contains(self)
+        NUMBERS.contains(self) || self.is_oid()
     }
 
     pub(super) fn is_text(&self) -> bool {
-        matches!(self, Self::Text | Self::Varchar)
+        matches!(self, Self::Text | Self::Varchar | Self::Name | Self::Char | Self::Enum(_))
     }
 
     pub(super) fn is_json(&self) -> bool {
@@ -200,7 +251,8 @@ impl Kind {
     /// Returns whether PostgreSQL has one type for both kinds, or treats them alike.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Array(own), Self::Array(other)) => own.is_like(other),
+            _ if let Some((own, other)) = self.element().zip(other.element()) => own.is_like(other),
+            _ if self.is_oid() => other.is_oid(),
             _ if self.is_decimal() => other.is_decimal(),
             _ if self.is_text() => other.is_text(),
             _ => self == other,
@@ -210,9 +262,14 @@ impl Kind {
     /// Returns whether it is converted to another kind without a cast. Unlike in PostgreSQL, a
     /// string may hold a JSON document or a UUID.
     pub(super) fn widens_to(&self, to: &Self) -> bool {
-        let rank = |kind| NUMBERS.iter().position(|number| number == kind);
+        let rank = |kind: &Self| {
+            NUMBERS
+                .iter()
+                .position(|number| number == kind || kind.is_oid() && *number == Self::BigInt)
+        };
         match (self, to) {
-            (Self::Array(own), Self::Array(to)) => own.widens_to(to),
+            _ if let Some((own, to)) = self.element().zip(to.element()) => own.widens_to(to),
+            (_, Self::Named("regclass")) if self.is_text() => true,
             _ if self.is_number() => rank(self) <= rank(to) || self.is_like(to),
             (Self::Date, Self::Timestamp | Self::Instant)
             | (Self::Timestamp, Self::Instant)
@@ -227,7 +284,10 @@ impl Kind {
             (Self::Other, _) | (_, Self::Other) => Self::Other,
             (_, Self::Untyped) => common,
             (Self::Array(one), Self::Array(other)) => Self::common([&**one, other]).array(),
-            (Self::Numeric, Self::Decimal) | (Self::Text, Self::Varchar) => common,
+            (Self::Numeric, Self::Decimal)
+            | (Self::Text, Self::Varchar | Self::Name | Self::Char)
+            | (Self::Oid, Self::Named(_))
+            | (Self::Enum(_), Self::Text | Self::Varchar) => common,
             _ if common.widens_to(kind) && !(common.is_text() && kind.is_logical()) => kind.clone(),
             _ if kind.widens_to(&common) && !(kind.is_text() && common.is_logical()) => common,
             _ if common.arrow() == kind.arrow() => Self::Text,
@@ -247,6 +307,9 @@ impl Kind {
             Self::Jsonb => Some(LabelledType::Jsonb),
             Self::Varchar => Some(LabelledType::Varchar),
             Self::Numeric => Some(LabelledType::Numeric),
+            Self::Oid => Some(LabelledType::Oid),
+            Self::Name => Some(LabelledType::Name),
+            Self::Char => Some(LabelledType::Char),
             _ => None,
         }
     }
@@ -256,7 +319,7 @@ impl Kind {
 pub(crate) fn labelled_field(column: &Column) -> Field {
     let kind = Kind::of_column(&column.declared, &column.data_type);
     let element = kind.labelled().filter(|_| kind.is_logical());
-    Label { name: None, element }.attach(&column.field())
+    Label { element, ..Label::default() }.attach(&column.field())
 }
 
 /// Returns the type of the elements of an array type in SQL.
@@ -267,7 +330,8 @@ pub(super) fn element_sql(sql: &str) -> Option<&str> {
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Array(element) => write!(f, "{element}[]"),
+            Self::Array(element) | Self::Vector { element, .. } => write!(f, "{element}[]"),
+            Self::Enum(name) => f.write_str(name),
             Self::Record(_) => f.write_str("record"),
             _ => f.write_str(
                 NAMES.iter().find(|(kind, ..)| kind == self).map_or("unknown", |it| it.1),

@@ -18,6 +18,7 @@ mod pattern;
 mod postgres;
 mod python;
 mod relation;
+mod result_types;
 mod scope;
 mod select;
 mod star;
@@ -37,7 +38,9 @@ pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
 pub(crate) use self::kind::labelled_field;
-pub(crate) use self::postgres::Target;
+
+pub(crate) use self::postgres::{Target, enum_position_sql, sequence_name};
+pub(crate) use self::result_types::{ColumnType, in_own_dialect, query_types, view_types};
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::infer;
@@ -67,9 +70,13 @@ pub(crate) fn resolve_result(
     query: &Query,
 ) -> Result<(Query, Vec<Label>), SqlErrors> {
     let (mut resolver, mut node) = (Resolver::over(context, query), query.clone());
-    let columns = resolver.query(&mut node, None);
+    let mut columns = resolver.query(&mut node, None);
+    resolver.print_catalog_types(&mut node, &mut columns);
     let label = |column: OutputColumn| Label {
         name: column.repeated_name.filter(|_| context.is_postgres()),
+        length: column
+            .length
+            .filter(|_| context.is_postgres() && column.kind == kind::Kind::Varchar),
         element: column
             .kind
             .labelled()
@@ -202,6 +209,8 @@ struct Resolver<'a> {
     takes_rows: bool,
     /// The parameters whose types need a label, named as in `$1`.
     parameters: Vec<Field>,
+    /// The sequences that a stored expression uses.
+    sequences: Vec<String>,
 }
 
 impl<'a> Resolver<'a> {
@@ -215,6 +224,7 @@ impl<'a> Resolver<'a> {
             is_in_pattern: false,
             takes_rows: false,
             parameters: Vec::new(),
+            sequences: Vec::new(),
         }
     }
 
@@ -240,9 +250,17 @@ impl<'a> Resolver<'a> {
         insert.table.value = relation.name().to_owned();
         let table = session.table(&insert.table.value);
         let is_mirrored = table.is_some_and(|table| table.generation().is_some());
-        let Some(table) = table.filter(|table| !table.is_materialized_view() && !is_mirrored)
+        let is_virtual = table.is_some_and(|table| {
+            table.kind_of_holder().is_some() || crate::pg_schema::table_oid(table).is_some()
+        });
+        let Some(table) =
+            table.filter(|table| !table.is_materialized_view() && !is_mirrored && !is_virtual)
         else {
-            let what = if is_mirrored { "belongs to a source" } else { "is a view" };
+            let what = match () {
+                () if is_mirrored => "belongs to a source",
+                () if is_virtual => "has no rows of its own",
+                () => "is a view",
+            };
             let message = format!("'{}' {what} and cannot be written", insert.table.value);
             let span = insert.table.span;
             self.errors.push(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
@@ -304,6 +322,7 @@ impl<'a> Resolver<'a> {
         targets: &[Option<Target>],
         outer: Option<&Scope<'_>>,
     ) -> Columns {
+        self.errors.extend(cte::repeated_nextval(query));
         let outside = self.ctes.len();
         if let Some(with) = &mut query.with {
             for cte in &mut with.cte_tables {
@@ -348,6 +367,9 @@ impl<'a> Resolver<'a> {
                 let mut columns = self.set_expr(left, None, outer);
                 let others = self.set_expr(right, None, outer);
                 self.unify_sides([left, right], &mut columns, &others);
+                for (column, other) in columns.list.iter_mut().zip(&others.list) {
+                    column.length = column.length.filter(|_| column.length == other.length);
+                }
                 self.combine_by_value(body, &columns);
                 self.order_by(order_by, columns)
             }
@@ -397,8 +419,8 @@ impl<'a> Resolver<'a> {
         let Some(order_by) = order_by else { return columns };
         let mut scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
         let columns = &scope.relations[0].columns;
-        let are_jsonb = self.sort_keys(order_by, columns, &scope);
-        Self::order_by_keys(order_by, &are_jsonb, columns, None);
+        let templates = self.sort_keys(order_by, columns, &scope);
+        self.order_by_keys(order_by, &templates, columns, None);
         scope.relations.remove(0).columns
     }
 

@@ -81,13 +81,13 @@ impl Resolver<'_> {
     ) -> Vec<StarColumn> {
         let span = factor.span();
         self.python_rows(factor).into_iter().for_each(|rows| *factor = rows);
-        if !matches!(factor, TableFactor::NestedJoin { .. } | TableFactor::MatchRecognize { .. }) {
+        let is_pattern = matches!(factor, TableFactor::MatchRecognize { .. });
+        if !is_pattern && !matches!(factor, TableFactor::NestedJoin { .. }) {
             self.prepare_rows(factor, scope);
         }
         let returned = self.function_in_from(factor, scope);
         let is_function = returned.is_some();
         let is_refused = refuse_table_function(factor).is_some();
-        let is_pattern = matches!(factor, TableFactor::MatchRecognize { .. });
         let matches = if is_pattern { self.match_recognize(factor) } else { Columns::open() };
         let (qualifier, columns, alias) = match factor {
             TableFactor::Table { name, alias, args: None, version, with_hints, .. } => {
@@ -107,11 +107,10 @@ impl Resolver<'_> {
                 (None, self.table_function(function), alias)
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
-                let outer = if *lateral { Some(&*scope) } else { scope.outer };
-                (None, self.query(subquery, outer), alias)
+                (None, self.query(subquery, lateral.then_some(&*scope).or(scope.outer)), alias)
             }
-            TableFactor::NestedJoin { table_with_joins, alias: None } => {
-                return self.table_with_joins(table_with_joins, scope);
+            TableFactor::NestedJoin { table_with_joins: joins, alias: None } => {
+                return self.table_with_joins(joins, scope);
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 (None, self.named_join(table_with_joins, scope, span), alias)
@@ -136,13 +135,14 @@ impl Resolver<'_> {
             | TableFactor::XmlTable { .. }
             | TableFactor::SemanticView { .. } => (None, Columns::open(), &mut None),
         };
+        let table_oid = qualifier.as_ref().and_then(|name| self.table_oid(name));
         let mut columns = self.settled(columns, alias.as_mut());
         if let Some(alias) = alias.as_mut().filter(|_| is_function) {
             name_apart(&mut columns, alias);
         }
         let mut relation = self.aliased(qualifier, columns, alias.as_ref());
         self.rename_if_hiding(&mut relation, alias, scope);
-        self.add_to_scope(RelationScope { is_function, ..relation }, scope, span)
+        self.add_to_scope(RelationScope { is_function, table_oid, ..relation }, scope, span)
     }
 
     /// Resolves the inside of `(joins) AS name`, and returns its columns.
@@ -255,8 +255,18 @@ impl Resolver<'_> {
         (name.0.last().and_then(ObjectNamePart::as_ident).map(|i| i.value.clone()), Columns::open())
     }
 
-    /// Gives a path its default alias.
+    /// Gives a path or a table of PostgreSQL's catalog its default alias.
     fn default_alias(&self, name: &ObjectName, alias: &mut Option<TableAlias>) {
+        if let [ObjectNamePart::Identifier(name)] = name.0.as_slice()
+            && crate::pg_schema::find_table(&name.value).is_some()
+        {
+            let name = Ident::with_quote_and_span(
+                '`',
+                name.span,
+                rainstorm_catalog::short_name(&name.value),
+            );
+            alias.get_or_insert(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+        }
         if let [ObjectNamePart::Identifier(path)] = name.0.as_slice()
             && infer::is_path(self.context.session, path)
             && self.common(&path.value, None).is_none()
@@ -307,6 +317,19 @@ impl Resolver<'_> {
             return Columns::open();
         }
         match relation {
+            Relation::Table(table) if table.enum_labels().is_some() => {
+                self.errors.push(SqlError::at(
+                    SqlErrorCode::WrongKind,
+                    name.span,
+                    format!("'{}' is a type", table.name),
+                ));
+            }
+            Relation::Table(table)
+                if table.as_sequence().is_some()
+                    || crate::pg_schema::table_oid(table).is_some() =>
+            {
+                self.errors.extend(session.client.on_leader(&table.name, name.span).err());
+            }
             Relation::Table(table) => self.table_hints(table, hints),
             Relation::View(view) => self.no_hints(hints, &format!("'{}' is a view", view.name)),
         }
@@ -349,7 +372,7 @@ impl Resolver<'_> {
     }
 
     /// Returns a view's columns. Errors inside the view are reported when it is bound.
-    fn view_columns(&mut self, view: &ViewDefinition) -> Columns {
+    pub(super) fn view_columns(&mut self, view: &ViewDefinition) -> Columns {
         let is_too_large = || check_expanded_size(self.context.session, &view.query).is_err();
         if self.view_depth >= MAX_VIEW_DEPTH || self.view_depth == 0 && is_too_large() {
             return Columns::open();

@@ -20,6 +20,8 @@ pub(super) struct OutputColumn {
     pub(super) is_key: bool,
     /// Whether it is a BOOLEAN that its database treats as a number.
     pub(super) is_number: bool,
+    /// The length that it has been declared with in its table.
+    pub(super) length: Option<usize>,
     /// The name that it had before it was made unique.
     pub(super) repeated_name: Option<String>,
 }
@@ -27,7 +29,15 @@ pub(super) struct OutputColumn {
 impl OutputColumn {
     pub(super) fn named(name: String, data_type: Option<DataType>) -> Self {
         let kind = data_type.as_ref().map_or(Kind::Other, Kind::of_arrow);
-        Self { name, data_type, kind, is_key: false, is_number: false, repeated_name: None }
+        Self {
+            name,
+            data_type,
+            kind,
+            is_key: false,
+            is_number: false,
+            length: None,
+            repeated_name: None,
+        }
     }
 }
 
@@ -75,8 +85,14 @@ impl Columns {
     pub(super) fn of_table(table: &TableDefinition) -> Self {
         let mut columns = Self::of_schema(&table.schema());
         for (column, declared) in columns.list.iter_mut().zip(&table.columns) {
-            column.kind = Kind::of_column(&declared.declared, &declared.data_type);
-            column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name);
+            column.kind = match table.enum_type_of(&column.name) {
+                Some(name) => Kind::Enum(name.into()),
+                None => Kind::of_column(&declared.declared, &declared.data_type),
+            };
+            column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name)
+                || table.added_key().contains(&column.name);
+            column.length =
+                crate::types::declared_length(&declared.declared).map(|length| length as usize);
             column.is_number =
                 table.attributes.details.get(&column.name).is_some_and(|details| details.is_number);
         }
@@ -142,6 +158,8 @@ pub(super) struct RelationScope {
     pub(super) columns: Columns,
     /// Whether a function returns its rows. The name of one with a single column stands for that.
     pub(super) is_function: bool,
+    /// The id of its table, if that is one of PostgreSQL's catalog.
+    pub(super) table_oid: Option<i64>,
     /// Whether an outer join may replace its row with NULLs.
     pub(super) is_padded: bool,
     /// Whether it is the right side of a temporal, lookup or ASOF join.

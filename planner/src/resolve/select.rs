@@ -47,11 +47,11 @@ impl Resolver<'_> {
         self.named_windows(select, &scope);
         self.clause(&mut select.qualify, &scope);
         self.expressions(&mut select.sort_by, &scope);
-        let mut are_jsonb = Vec::new();
+        let mut templates = Vec::new();
         if let Some(order_by) = &mut order_by {
             scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
             self.prepare_rows(*order_by, &scope);
-            are_jsonb = self.sort_keys(order_by, &scope.aliases, &scope);
+            templates = self.sort_keys(order_by, &scope.aliases, &scope);
             if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
                 output::order_by_selected(&select.projection, order_by);
             }
@@ -70,7 +70,10 @@ impl Resolver<'_> {
         }
         self.distinct_by_value(select, order_by.as_deref_mut(), &scope.aliases);
         if let Some(order_by) = order_by {
-            Self::order_by_keys(order_by, &are_jsonb, &scope.aliases, Some(select));
+            self.order_by_keys(order_by, &templates, &scope.aliases, Some(select));
+        }
+        if self.is_postgres() {
+            postgres::unnest_apart(select);
         }
         scope.aliases
     }
@@ -80,14 +83,7 @@ impl Resolver<'_> {
             SelectItem::UnnamedExpr(expr) => {
                 // The translation may remove a cast around a name.
                 let is_name = !matches!(expr, Expr::Cast { .. });
-                let text = match &*expr {
-                    // A key of FULL JOIN … USING becomes a call.
-                    Expr::Identifier(name) if let Some(column) = scope.find(&name.value).one() => {
-                        column.name.clone()
-                    }
-                    other if self.is_postgres() => postgres::column_name(other),
-                    other => output::written(other),
-                };
+                let text = self.default_name(expr, scope);
                 let column = self.output_column(expr, String::new(), scope);
                 // A field access is named after the field, and other expressions after their SQL.
                 let alias = match &*expr {
@@ -146,6 +142,23 @@ impl Resolver<'_> {
         }
     }
 
+    /// Returns the name of a column without an alias, before its expression is translated.
+    fn default_name(&self, expr: &Expr, scope: &Scope<'_>) -> String {
+        match expr {
+            // A key of FULL JOIN … USING becomes a call.
+            Expr::Identifier(name) if let Some(column) = scope.find(&name.value).one() => {
+                column.name.clone()
+            }
+            other if self.is_postgres() => postgres::column_name(other),
+            call @ Expr::Function(own)
+                if self.is_catalog_function(&own.name.to_string().to_lowercase()) =>
+            {
+                postgres::column_name(call)
+            }
+            other => output::written(other),
+        }
+    }
+
     /// Translates and resolves the expression of a column.
     pub(super) fn output_column(
         &mut self,
@@ -153,12 +166,14 @@ impl Resolver<'_> {
         name: String,
         scope: &Scope<'_>,
     ) -> OutputColumn {
+        let length = scope.column_of(expr).and_then(|column| column.length);
         self.prepare_rows(expr, scope);
         let kind = self.translate(expr, scope);
         let is_number = scope.column_of(expr).is_some_and(|column| column.is_number);
         OutputColumn {
             kind,
             is_number,
+            length,
             ..OutputColumn::named(name, self.typed_expression(expr, scope))
         }
     }

@@ -30,7 +30,7 @@ use self::keys::{
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
-pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, SEARCH_PATH};
+pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, ROLE_SETTING, SEARCH_PATH};
 pub(crate) use self::timeline::Cursors;
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse, parse_position};

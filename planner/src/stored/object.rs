@@ -67,6 +67,8 @@ enum Kind {
     Sink,
     Source,
     Catalog,
+    Sequence,
+    Type,
     Function,
     Schema,
     Role,
@@ -125,6 +127,8 @@ fn typed(table: &TableDefinition, object: impl Fn(Kind, String) -> Object) -> Ob
         TableKind::Sink { .. } => Kind::Sink,
         TableKind::Source(_) => Kind::Source,
         TableKind::Catalog(_) => Kind::Catalog,
+        TableKind::Sequence(_) => Kind::Sequence,
+        TableKind::Enum(_) => Kind::Type,
         TableKind::Plain
         | TableKind::Mirror(_)
         | TableKind::ViewOutput(_)

@@ -43,21 +43,12 @@ pub enum ViewCommand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum IndexCommand {
-    /// CREATE INDEX, or ALTER TABLE … ADD of UNIQUE or PRIMARY KEY.
+    /// CREATE INDEX.
     Create {
         /// The table or materialized view.
         relation: Ident,
         /// The index.
         index: IndexClause,
-    },
-    /// ALTER TABLE … DROP CONSTRAINT.
-    DropConstraint {
-        /// The table.
-        relation: Ident,
-        /// The constraint.
-        name: Ident,
-        /// IF EXISTS.
-        if_exists: bool,
     },
     /// DROP INDEX.
     Drop {
@@ -93,5 +84,6 @@ pub struct IndexClause {
     pub(crate) if_not_exists: bool,
     pub(crate) columns: Vec<Ident>,
     pub(crate) included: Vec<Ident>,
+    pub(crate) declaration: rainstorm_catalog::IndexDeclaration,
     pub(crate) unique: Option<rainstorm_catalog::Uniqueness>,
 }

@@ -3,6 +3,7 @@
 mod catalog;
 mod like;
 mod materialized;
+mod migration;
 mod pipeline;
 mod with;
 mod write;
@@ -18,6 +19,9 @@ pub(crate) use self::like::{LikeFeature, LikeStrategy};
 #[doc(hidden)]
 pub use self::materialized::{IndexClause, IndexCommand};
 pub use self::materialized::{ViewAlteration, ViewCommand};
+#[doc(hidden)]
+pub use self::migration::{Action, ColumnAction, Elements, ObjectCommand, SequenceClauses};
+pub(crate) use self::migration::{ForeignKeyClause, Given};
 pub(crate) use self::pipeline::{
     CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, Subscribe, ViewSetting,
 };
@@ -140,6 +144,9 @@ pub enum TableCommand {
     /// A statement whose WITH clause has INSERT, UPDATE or DELETE.
     #[doc(hidden)]
     With(Box<WritingWith>),
+    /// A statement about a sequence or a type, or another that migrations use.
+    #[doc(hidden)]
+    Object(Box<ObjectCommand>),
     /// COMMENT ON.
     #[doc(hidden)]
     Comment {
@@ -188,6 +195,9 @@ pub enum Alteration {
     Rename(Ident),
     /// DROP COLUMN.
     DropColumns(Vec<Ident>),
+    /// Changes of columns and constraints. The parser produces these instead of `Add` and `DropColumns`.
+    #[doc(hidden)]
+    Actions(Vec<Action>),
 }
 
 /// An operation on the stored data of a table.

@@ -8,6 +8,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::{CreateTable, IndexClause, Insert, TableOption};
+use super::{ForeignKeyClause, SequenceClauses};
 use crate::syntax::short_name;
 
 /// The keys under which constraints are among [`CreateTable::options`], because that struct can get
@@ -20,6 +21,14 @@ const IDENTITY_OF: &str = "the IDENTITY of ";
 const CHECK: &str = "the CHECK ";
 /// The name of the constraint follows, if it has one. The value has its columns, each followed by NUL.
 const UNIQUE: &str = "the UNIQUE ";
+/// The name of a column follows. The value is its type as written, in PostgreSQL's dialect.
+const TYPE_OF: &str = "the TYPE of ";
+const ENUM_OF: &str = "the ENUM of ";
+/// The name of a column follows. The value is the JSON of its [`SequenceClauses`].
+const SEQUENCE_OF: &str = "the SEQUENCE of ";
+const KEY_NAME: &str = "the name of the PRIMARY KEY";
+/// The value is the JSON of a [`ForeignKeyClause`].
+const FOREIGN_KEY: &str = "the FOREIGN KEY";
 
 /// UPDATE, DELETE, SELECT … FOR UPDATE, or an INSERT with ON CONFLICT or RETURNING.
 #[doc(hidden)]
@@ -38,6 +47,8 @@ pub struct Write {
     pub(crate) returning: Vec<SelectItem>,
     /// A query with FOR UPDATE. It is planned as a DELETE … RETURNING that only locks its rows.
     pub(crate) locked: Option<Box<Query>>,
+    /// OVERRIDING SYSTEM VALUE.
+    pub(crate) overrides_identity: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -75,6 +86,7 @@ impl Write {
             filter: None,
             returning: Vec::new(),
             locked: None,
+            overrides_identity: false,
         }
     }
 
@@ -221,15 +233,112 @@ impl TableOption {
         })
     }
 
-    /// Returns whether it encodes an enforced key, APPEND ONLY, a DEFAULT, an identity, a CHECK or UNIQUE.
+    fn encoding(key: String, value: String, span: Span) -> Self {
+        Self { key, value, key_span: span, value_span: span }
+    }
+
+    /// Encodes the type of a column as it was written. One that is not built in must be an enum.
+    pub(crate) fn written_type(column: &str, sql: &str, is_built_in: bool, span: Span) -> Self {
+        Self::encoding(
+            format!("{}{column}", if is_built_in { TYPE_OF } else { ENUM_OF }),
+            sql.to_owned(),
+            span,
+        )
+    }
+
+    /// Returns the column whose type it encodes, if any, and whether that type is built in.
+    pub(crate) fn typed_column(&self) -> Option<(&str, bool)> {
+        let built_in = self.key.strip_prefix(TYPE_OF);
+        Some((built_in.or_else(|| self.key.strip_prefix(ENUM_OF))?, built_in.is_some()))
+    }
+
+    /// Encodes the options of an identity.
+    pub(crate) fn sequence(column: &str, clauses: &SequenceClauses, span: Span) -> Self {
+        Self::encoding(
+            format!("{SEQUENCE_OF}{column}"),
+            serde_json::json!(clauses).to_string(),
+            span,
+        )
+    }
+
+    /// Returns the options of an identity that it encodes, if any, and their column.
+    pub(crate) fn sequence_clauses(&self) -> Option<(&str, SequenceClauses)> {
+        Some((self.key.strip_prefix(SEQUENCE_OF)?, serde_json::from_str(&self.value).ok()?))
+    }
+
+    /// Encodes the name of the PRIMARY KEY.
+    pub(crate) fn key_name(name: &Ident) -> Self {
+        Self::encoding(KEY_NAME.to_owned(), name.value.clone(), name.span)
+    }
+
+    pub(crate) fn declared_key_name(&self) -> Option<&str> {
+        (self.key == KEY_NAME).then_some(&self.value)
+    }
+
+    pub(crate) fn is_enforced_key(&self) -> bool {
+        self.key == ENFORCED_KEY
+    }
+
+    pub(crate) fn is_about_key(&self) -> bool {
+        self.key == ENFORCED_KEY || self.key == KEY_NAME
+    }
+
+    pub(crate) fn foreign_key(clause: &ForeignKeyClause, span: Span) -> Self {
+        Self::encoding(FOREIGN_KEY.to_owned(), serde_json::json!(clause).to_string(), span)
+    }
+
+    pub(crate) fn foreign_key_clause(&self) -> Option<ForeignKeyClause> {
+        (self.key == FOREIGN_KEY).then(|| serde_json::from_str(&self.value).ok())?
+    }
+
+    /// Returns the option of a column with the declared spelling of that column's name.
+    pub(crate) fn for_column(&self, written: &str, declared: &str) -> Self {
+        let prefix = self.key.strip_suffix(written).unwrap_or(&self.key);
+        Self { key: format!("{prefix}{declared}"), ..self.clone() }
+    }
+
+    /// Returns whether the CHECK that it encodes has a name.
+    pub(crate) fn is_named_check(&self) -> bool {
+        self.key.strip_prefix(CHECK).is_some_and(|name| !name.starts_with('.'))
+    }
+
+    /// Returns whether it encodes a clause, and is no option of WITH.
     pub(crate) fn is_constraint(&self) -> bool {
-        [ENFORCED_KEY, APPEND_ONLY, DEFAULT_OF, IDENTITY_OF, CHECK, UNIQUE]
-            .iter()
-            .any(|it| self.key.starts_with(it))
+        [
+            ENFORCED_KEY,
+            APPEND_ONLY,
+            DEFAULT_OF,
+            IDENTITY_OF,
+            CHECK,
+            UNIQUE,
+            TYPE_OF,
+            ENUM_OF,
+            SEQUENCE_OF,
+            KEY_NAME,
+            FOREIGN_KEY,
+        ]
+        .iter()
+        .any(|it| self.key.starts_with(it))
     }
 }
 
 impl CreateTable {
+    /// Returns a statement that defines a table again, with no changes.
+    pub(crate) fn like(table: &rainstorm_catalog::TableDefinition, span: Span) -> Self {
+        let name = Ident::with_span(span, &table.name);
+        Self {
+            name: name.clone(),
+            mode: super::CreateMode { temporary: table.temporary, ..super::CreateMode::default() },
+            columns: Vec::new(),
+            watermark: None,
+            primary_key: Vec::new(),
+            partitioned_by: Vec::new(),
+            options: Vec::new(),
+            like: Some(name),
+            comment: table.comment.clone(),
+        }
+    }
+
     /// Returns the position of its APPEND ONLY, if it has one.
     pub(crate) fn append_only(&self) -> Option<Span> {
         self.options.iter().find(|option| option.key == APPEND_ONLY).map(|option| option.key_span)

@@ -582,6 +582,43 @@ class PostgresDialect(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in ("notes", "halves", "tags")}
 
 
+class Migrations(Scenario):
+    """Sequences, an enum, a foreign key, and a table that migrations have changed."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(f"""{PostgresDialect.dialect}
+            CREATE TYPE mood AS ENUM ('sad', 'happy');
+            CREATE SEQUENCE tickets START 10 INCREMENT 5;
+            CREATE SEQUENCE spent; SELECT setval('spent', 9223372036854775807);
+            CREATE TABLE people (
+              id int GENERATED ALWAYS AS IDENTITY (START WITH 100) PRIMARY KEY, name varchar(9));
+            INSERT INTO people (name) VALUES ('Ann')""")
+        cluster.sql(f"""{PostgresDialect.dialect}
+            ALTER TABLE people RENAME name TO first_name;
+            ALTER TABLE people ALTER first_name SET NOT NULL, ADD state mood DEFAULT 'sad',
+              ADD ticket bigint DEFAULT nextval('tickets'), ADD boss int REFERENCES people""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {
+            "people": query("SELECT * FROM people"),
+            "spent": query("SELECT last_value, is_called FROM spent"),
+            "columns": query("""SELECT attname, format_type(atttypid, atttypmod), attnotnull
+                FROM pg_catalog.pg_attribute WHERE attrelid = 'people'::regclass"""),
+            "constraints": query("SELECT pg_get_constraintdef(oid) FROM pg_catalog.pg_constraint"),
+        }
+
+    def commands(self) -> list[Command]:
+        return [["sql", "-c", "INSERT INTO people (first_name, state) VALUES ('Bob', 'happy')"]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """No job runs."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return {"people": query("SELECT * FROM people")}
+
+
 class CorrectedViews(Scenario):
     """Running views whose results version 4 of SQL semantics corrects."""
 
@@ -1064,6 +1101,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
+        Migrations("migrations"),
         Pipeline("pipeline"),
         Objects("objects"),
         Indexes("indexes"),

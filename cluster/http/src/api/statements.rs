@@ -186,7 +186,8 @@ pub(super) async fn run(
     let (session, body) =
         (api.session(&principal), api.budget.buffer("the result", RESULT_BYTES_MAX));
     let work = async {
-        whole(Running::start(session, request).await?, format, escape_formulas, body).await
+        whole(Box::pin(Running::start(session, request)).await?, format, escape_formulas, body)
+            .await
     };
     api.within(timeout, work).await.map_err(|error| match error.code {
         Code::TooLarge => error.with_hint("POST /api/v1/streams returns results of any size"),
@@ -326,7 +327,7 @@ async fn send_answer(
     request: Statements,
     events: &mpsc::Sender<String>,
 ) -> Result<Option<u64>> {
-    let mut running = Running::start(session, request).await?;
+    let mut running = Box::pin(Running::start(session, request)).await?;
     let mut changes = ResumableRows::default();
     loop {
         let output = running.next().await?;

@@ -97,7 +97,7 @@ fn may_write(sql: &StatementText) -> bool {
     use Keyword::{DELETE, EXECUTE, INSERT, LOCK, SHARE, TRUNCATE, UPDATE};
     matches!(sql.keyword(0), TRUNCATE | LOCK | EXECUTE)
         || sql.defines()
-        || has_any(sql, &[INSERT, UPDATE, DELETE, SHARE])
+        || has_any(sql, &[INSERT, UPDATE, DELETE, SHARE]) || sql.tokens().any(|token| matches!(token, Token::Word(word) if word.value.to_lowercase().contains("advisory_xact")))
 }
 
 /// Returns whether a command may fail or return other rows if earlier writes are not committed.

@@ -26,7 +26,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(super) use self::implicit::Following;
 use self::notices::Notices;
 use self::transaction::Block;
-use super::catalog;
 use super::command::Command;
 use super::copy::{self, Import};
 use super::cursor::{Cursor, Opened};
@@ -126,13 +125,8 @@ impl Client {
         values: &[Value],
     ) -> Result<Option<Columns>> {
         match command {
-            Command::Sql(sql) if catalog::answers(sql) => {
-                catalog::describe(sql, values, &mut self.session, &self.settings).await.map(Some)
-            }
             Command::Sql(sql) => {
-                let replaced = self.with_session_values(sql).await?;
-                let columns =
-                    self.session.describe(replaced.as_ref().unwrap_or(sql), values).await?;
+                let columns = self.session.describe(sql, values).await?;
                 columns.map(|columns| without_values(columns, sql, values)).transpose()
             }
             Command::Named(NamedCommand::Execute(execute)) => {
@@ -172,10 +166,10 @@ impl Client {
                 return Ok(Started::Rows(self.rows_of(execution).await?.into()));
             }
             Command::CopyOut(query, format) => {
-                let execution = self.execute(query, values).await?;
+                let execution = self.session.execute(query, values).await?;
                 let cursor = self.rows_of(execution).await?;
                 if !cursor.columns.is_bounded {
-                    catalog::check_unbounded_copy(&self.session, &self.settings)?;
+                    self.settings.check_unbounded_copy()?;
                 }
                 let rows = Box::pin(copy::send(cursor, format, &mut self.out)).await?;
                 return Ok(Started::Done(format!("COPY {rows}")));
@@ -223,12 +217,16 @@ impl Client {
         match started {
             Started::Importing => {}
             Started::Empty => self.out.send(&EmptyQueryResponse::new())?,
-            Started::Done(tag) => self.out.complete(tag.clone())?,
+            Started::Done(tag) => {
+                self.change_settings().await?;
+                self.out.complete(tag.clone())?;
+            }
             Started::Rows(cursor) => {
                 let rows = cursor.send(formats, limit, &mut self.out).await?;
                 if limit == Some(rows) {
                     return self.out.send(&PortalSuspended::new());
                 }
+                self.change_settings().await?;
                 self.out.complete(format!("{} {rows}", cursor.verb))?;
             }
             Started::Fetch(name, count) => {
@@ -255,36 +253,21 @@ impl Client {
         Ok(())
     }
 
-    async fn execute(&mut self, sql: &StatementText, values: &[Value]) -> Result<Execution> {
-        if catalog::answers(sql) {
-            let (execution, assignments) =
-                catalog::execute(sql, values, &mut self.session, &self.settings).await?;
-            for it in assignments {
-                let name = super::settings::known(&it.name).ok_or_else(|| {
-                    let message = format!("unrecognized configuration parameter \"{}\"", it.name);
-                    StatementError::new(sql_state::INVALID_PARAMETER_VALUE, message)
-                })?;
-                Box::pin(self.set(name, Some(&it.value), it.is_local)).await?;
+    /// Makes the changes that `set_config` has asked for.
+    async fn change_settings(&mut self) -> Result<()> {
+        for change in self.session.take_setting_changes() {
+            if let Some(name) = super::settings::known(&change.name) {
+                Box::pin(self.set(name, Some(&change.value), change.is_local)).await?;
             }
-            return Ok(execution);
         }
-        let replaced = self.with_session_values(sql).await?;
-        self.session.execute(replaced.as_ref().unwrap_or(sql), values).await
-    }
-
-    /// Returns a statement with the values of functions such as `current_user`, if it calls any.
-    pub(super) async fn with_session_values(
-        &mut self,
-        sql: &StatementText,
-    ) -> Result<Option<StatementText>> {
-        catalog::with_session_values(sql, &mut self.session, &self.settings).await
+        Ok(())
     }
 
     async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
         use Keyword::{DESC, DESCRIBE, EXPLAIN, FLUSH, RESET, SET, SHOW, USE};
         let reads =
             matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE | FLUSH);
-        let execution = self.execute(sql, values).await?;
+        let execution = self.session.execute(sql, values).await?;
         self.block.has_written |= !reads && !sql.is_query();
         Ok(match Cursor::open(execution, &mut self.out).await? {
             Opened::Rows(mut cursor) => {
@@ -326,7 +309,7 @@ impl Client {
             let message = format!("a session can have at most {CURSORS_MAX} open cursors");
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
         }
-        let execution = self.execute(query, values).await?;
+        let execution = self.session.execute(query, values).await?;
         let mut cursor = self.rows_of(execution).await?;
         if cursor.columns.is_bounded && self.session.is_restricted().await? {
             cursor.query = Some((query.clone(), values.to_vec()));
@@ -348,6 +331,7 @@ impl Client {
             return Err(StatementError::new(sql_state::ACTIVE_TRANSACTION, message));
         }
         (self.cursors, self.statements) = Default::default();
+        Box::pin(self.session.unlock_all()).await?;
         self.session.discard();
         self.settings.reset_all(&mut self.session).await
     }
@@ -411,7 +395,7 @@ fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
     let words: Vec<_> = sql.tokens().take(6).map(|it| it.to_string().to_uppercase()).collect();
     let kind = words.iter().find_map(|word| match word.as_str() {
         kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB" | "INDEX" | "SCHEMA" | "ROLE"
-        | "DATABASE" | "SINK" | "SOURCE") => Some(kind),
+        | "DATABASE" | "SINK" | "SOURCE" | "SEQUENCE" | "TYPE" | "EXTENSION") => Some(kind),
         "MATERIALIZED" => Some("MATERIALIZED VIEW"),
         "USER" => Some("ROLE"),
         "DEFAULT" => Some("DEFAULT PRIVILEGES"),

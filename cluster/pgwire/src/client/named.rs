@@ -101,7 +101,7 @@ impl Client {
         }
         let converted =
             arguments.iter().zip(parameters).map(|(sql, of)| of.null().conversion_of(sql));
-        let execution = self.execute(&select(converted)?, values).await?;
+        let execution = self.session.execute(&select(converted)?, values).await?;
         let mut cursor = self.rows_of(execution).await?;
         let row = cursor.next_rows(1, &mut self.out).await?;
         let has_more = cursor.next_rows(1, &mut self.out).await?.is_some();

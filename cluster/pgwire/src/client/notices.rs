@@ -11,7 +11,6 @@ use rainstorm_sql_service::service::session::{DIALECT, Session};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use crate::catalog;
 use crate::command::{Command, Control};
 use crate::wire::Writer;
 
@@ -106,7 +105,7 @@ impl Notices {
         let tokens: Vec<_> = sql.tokens().collect();
         for difference in (0..tokens.len()).filter_map(|index| Difference::at(sql, &tokens, index))
         {
-            if !self.sent.contains(&difference) && !catalog::answers(sql) {
+            if !self.sent.contains(&difference) && !sql.is_catalog_query() {
                 self.send(difference, out)?;
             }
         }
@@ -134,7 +133,7 @@ impl Notices {
         if self.applies(session)
             && sql.is_query()
             && columns.schema.fields().iter().any(|field| differs(field.name()))
-            && !catalog::answers(sql)
+            && !sql.is_catalog_query()
         {
             self.send(Difference::Names, out)?;
         }

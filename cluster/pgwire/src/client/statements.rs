@@ -7,7 +7,6 @@ use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::sql_state;
 
 use super::{Client, Prepared};
-use crate::catalog;
 use crate::command::Command;
 use crate::value::Type;
 
@@ -53,14 +52,11 @@ impl Client {
     ) -> Result<Vec<Type>> {
         let Some(sql) = command.sql() else { return Ok(types) };
         types.resize(types.len().max(sql.parameter_count()), Type::UNKNOWN);
-        let inferred: Vec<_> = if !types.contains(&Type::UNKNOWN) {
-            Vec::new()
-        } else if catalog::answers(sql) {
-            catalog::oid_arrays(sql).into_iter().map(|number| (number, Type::OIDS)).collect()
-        } else {
-            let replaced = self.with_session_values(sql).await?;
-            let fields = self.session.parameter_types(replaced.as_ref().unwrap_or(sql)).await?;
+        let inferred: Vec<_> = if types.contains(&Type::UNKNOWN) {
+            let fields = self.session.parameter_types(sql).await?;
             fields.into_iter().map(|(number, field)| (number, Type::of_field(&field))).collect()
+        } else {
+            Vec::new()
         };
         for (number, inferred) in inferred {
             let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));

@@ -39,6 +39,7 @@ pub(super) struct Column {
     pub(super) data_type: DataType,
     pub(super) is_nullable: bool,
     pub(super) has_default: bool,
+    is_always_generated: bool,
 }
 
 impl Target {
@@ -100,10 +101,12 @@ impl Target {
             }
             _ => (format!("`{key}` {}", it.declared), format!("`{key}`")),
         };
+        let is_given = self.columns.iter().any(|column| column.is_always_generated);
+        let overriding = if is_given { " OVERRIDING SYSTEM VALUE" } else { "" };
         let (fields, values): (Vec<_>, Vec<_>) = (1..).zip(&self.columns).map(column).unzip();
         format!(
             "CREATE TEMPORARY TABLE {ROWS_TABLE} ({}) WITH ({options});
-             INSERT INTO {} ({}) SELECT {} FROM {ROWS_TABLE}",
+             INSERT INTO {} ({}){overriding} SELECT {} FROM {ROWS_TABLE}",
             fields.join(", "),
             self.table,
             list(self.columns.iter().map(|column| identifier_sql(&column.name))),
@@ -135,6 +138,9 @@ fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
         declared: types.as_string::<i32>().value(row).to_owned(),
         data_type: DataType::Null,
         is_nullable: nullable.as_boolean().value(row),
+        is_always_generated: extras.iter().any(|extras| {
+            extras.as_string::<i32>().value(row).starts_with("GENERATED ALWAYS AS IDENTITY")
+        }),
         has_default: extras.iter().any(|it| {
             ["DEFAULT ", "GENERATED "]
                 .iter()

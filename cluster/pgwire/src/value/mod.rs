@@ -46,6 +46,7 @@ const JSON: Scalar = scalar("json", [114, 199], -1, ValueType::String);
 const JSONB: Scalar = scalar("jsonb", [3802, 3807], -1, ValueType::String);
 const UUID: Scalar = scalar("uuid", [2950, 2951], 16, ValueType::String);
 const VARCHAR: Scalar = scalar("varchar", [1043, 1015], -1, ValueType::String);
+const NAME: Scalar = scalar("name", [19, 1003], -1, ValueType::String);
 const BYTEA: Scalar = scalar("bytea", [17, 1001], -1, ValueType::Bytes);
 const DATE: Scalar = scalar("date", [1082, 1182], 4, ValueType::Date);
 const TIME: Scalar = scalar("time", [1083, 1183], 8, ValueType::Time);
@@ -53,8 +54,6 @@ const TIMESTAMP: Scalar = scalar("timestamp", [1114, 1115], 8, ValueType::Timest
 const TIMESTAMPTZ: Scalar = scalar("timestamptz", [1184, 1185], 8, ValueType::Instant);
 const INTERVAL: Scalar = scalar("interval", [1186, 1187], 16, ValueType::Interval);
 
-/// The key in the metadata of a field whose integers are sent as `oid`.
-pub(super) const IS_OID: &str = "postgres.oid";
 /// The byte before the text in the binary form of `jsonb`.
 const JSONB_VERSION: u8 = 1;
 
@@ -80,7 +79,7 @@ const SCALARS: [Scalar; 21] = [
     UUID,
     VARCHAR,
     scalar("char", [1042, 1014], -1, ValueType::String),
-    scalar("name", [19, 1003], -1, ValueType::String),
+    NAME,
 ];
 /// The ids with which a client leaves the type of a parameter open.
 const OPEN_OIDS: [u32; 2] = [0, 705];
@@ -101,8 +100,6 @@ impl Type {
         is_array: false,
         is_trimmed: false,
     };
-
-    pub(super) const OIDS: Self = Self { element: OID, is_array: true, is_trimmed: false };
 
     pub(super) fn of_oid(oid: u32) -> Result<Self> {
         if OPEN_OIDS.contains(&oid) {
@@ -154,7 +151,7 @@ impl Type {
         use LabelledType::{Json, Jsonb, Uuid};
         let name = declared.trim_start_matches("ARRAY<").trim_end_matches('>');
         let element = [Uuid, Json, Jsonb].into_iter().find(|known| known.name() == name);
-        Self::of_field(&Label { name: None, element }.attach(&Field::new(
+        Self::of_field(&Label { element, ..Label::default() }.attach(&Field::new(
             "",
             data_type.clone(),
             true,
@@ -166,7 +163,8 @@ impl Type {
         let plain = Self::of_arrow(field.data_type());
         let element = match (plain.element, Label::of(field).element) {
             (NUMERIC, Some(LabelledType::Numeric)) => return Self { is_trimmed: true, ..plain },
-            (INT8, _) if field.metadata().contains_key(IS_OID) => OID,
+            (INT8, Some(LabelledType::Oid)) => OID,
+            (TEXT, Some(LabelledType::Name)) => NAME,
             (TEXT, Some(LabelledType::Uuid)) => UUID,
             (TEXT, Some(LabelledType::Json)) => JSON,
             (TEXT, Some(LabelledType::Jsonb)) => JSONB,
@@ -184,10 +182,15 @@ impl Type {
         if self.is_array { -1 } else { self.element.size }
     }
 
-    /// Returns the modifier with which a client learns the precision and scale of a decimal.
-    pub(super) fn modifier(self, data_type: &DataType) -> i32 {
+    /// Returns the modifier with which a client learns the precision and scale of a decimal, or a length.
+    pub(super) fn modifier(self, field: &Field) -> i32 {
         const HEADER_BYTES: i32 = 4;
-        match *data_type {
+        match *field.data_type() {
+            _ if self.element == VARCHAR
+                && let Some(length) = Label::of(field).length =>
+            {
+                i32::try_from(length).map_or(-1, |length| length.saturating_add(HEADER_BYTES))
+            }
             DataType::Decimal128(precision, scale @ 0..) if !self.is_trimmed => {
                 (i32::from(precision) << 16 | i32::from(scale)) + HEADER_BYTES
             }

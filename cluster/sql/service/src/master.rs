@@ -1,6 +1,6 @@
 //! The leading master: the SQL service together with the coordinator that runs its jobs.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_core::Error;
@@ -73,6 +73,10 @@ impl Master {
         let ingest = Arc::new(Ingest::new(&planner, runner.timeline(), &jobs, &node.connectors));
         let sessions = Sessions::new(&node.clock);
         let scripts = Arc::new_cyclic(|scripts| {
+            let leader: Weak<Scripts> = Weak::clone(scripts);
+            planner.hosts.get_or_init(|| {
+                Box::new(move |request| script::host::ScriptHost::create(leader.clone(), request))
+            });
             let pipelines = Pipelines::new(&node, &jobs, &planner, &runner, scripts);
             Scripts {
                 relations: Relations::new(&pipelines),

@@ -32,7 +32,6 @@ async fn no_statement_gets_past_a_check() {
     for sql in [
         "EXECUTE STATEMENT SET BEGIN INSERT INTO t (id) VALUES (3); INSERT INTO t (id) VALUES (4); END",
         "CREATE TABLE u (n INT CHECK (n > 0)) WITH ('connector' = 'print')",
-        "ALTER TABLE t ADD COLUMN m INT CHECK (m > 0)",
     ] {
         assert_eq!(raw.state(sql).await, "0A000", "{sql}");
     }

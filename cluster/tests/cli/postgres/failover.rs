@@ -19,6 +19,9 @@ async fn a_query_fails_with_its_leader_and_the_session_survives() {
     let connect = async |name| Raw::connect(cluster.postgres_ports(name)[0], &[]).await;
     let (mut busy, mut idle) = (connect(masters[0]).await, connect(masters[1]).await);
     idle.rows("SET TIME ZONE 'Asia/Tokyo'; CREATE TEMPORARY VIEW v AS SELECT '${X}' AS s").await;
+    let mut locking = connect(masters[1]).await;
+    locking.rows("CREATE SEQUENCE ids; SELECT pg_advisory_lock(1)").await;
+    assert_eq!(locking.rows("SELECT nextval('ids')").await, ["1"]);
     busy.start(SLOW).await;
     busy.until("row 1").await;
     cluster.kill(&leader).await;
@@ -28,4 +31,6 @@ async fn a_query_fails_with_its_leader_and_the_session_survives() {
     let hour = "SELECT s, HOUR(TIMESTAMP_LTZ '2024-01-01 00:00:00Z') FROM v";
     assert_eq!(idle.rows(hour).await, ["${X}|9"]);
     assert_eq!(busy.rows("SELECT n FROM slow LIMIT 1").await, ["1"]);
+    assert_eq!(locking.query("SELECT 1").await, ["fatal 57P01"]);
+    assert_eq!(idle.rows("SELECT pg_try_advisory_lock(1), nextval('ids')").await, ["t|2"]);
 }

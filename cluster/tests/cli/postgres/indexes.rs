@@ -173,7 +173,7 @@ async fn a_cached_plan_takes_no_value_that_planning_would_treat_otherwise() {
     for _ in 0..3 {
         raw.rows(&update("xyz", "0.5")).await;
     }
-    assert_eq!(raw.state(&update("xyz", "0.5").replace('*', "/ 0 *")).await, "22000");
+    assert_eq!(raw.state(&update("xyz", "0.5").replace('*', "/ 0 *")).await, "22012");
     assert_eq!(raw.state(&update("xyz", "0.5")).await, "25P02");
     raw.rows("ROLLBACK; BEGIN READ ONLY").await;
     assert_eq!(raw.state(&update("xyz", "0.5")).await, "25006");

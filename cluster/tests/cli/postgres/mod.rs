@@ -12,6 +12,7 @@ mod indexes;
 mod intervals;
 mod isolation;
 mod lookups;
+mod migrations;
 mod oracle;
 mod parameters;
 mod queries;

@@ -22,7 +22,10 @@ async fn the_queries_of_tools_are_answered() {
         ("dbeaver: lists a table's keys and constraints", "((amount > 0))"),
         ("dbeaver: lists a table's indexes", "orders_pkey"),
         ("metabase: lists tables", "public|orders|TABLE|∅|All orders"),
-        ("metabase: lists columns", "public|orders|id|0|int4|t|∅|∅|f|t|f|f"),
+        (
+            "metabase: lists columns",
+            "public|orders|id|0|int4|t|∅|nextval('orders_id_seq'::regclass)|f|t|f|f",
+        ),
         ("metabase: lists columns", "public|orders|amount|1|int4|f|∅|∅|t|f|f|f"),
         ("metabase: the current user's table privileges", "public|orders|∅|t|t|t|t"),
     ] {

@@ -88,7 +88,7 @@ async fn an_idle_transaction_is_found_and_rolled_back(cluster: &Cluster, ada: &C
         );
         denied(&other, "only admins", &[&format!("TERMINATE SESSION {holder}")]).await;
         let call = format!("SELECT pg_terminate_backend({holder})");
-        assert_eq!(rows(&other, &call).await, ["f"]);
+        denied(&other, "only admins", &[&call]).await;
         assert_eq!(rows(ada, &call).await, ["t"]);
     };
     tokio::join!(rows(&win, "UPDATE t SET n = n + 1"), terminate);

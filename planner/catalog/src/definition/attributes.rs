@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rainstorm_core::connector::upstream::ColumnDetails;
 use serde::{Deserialize, Serialize};
 
+use super::Declarations;
 use super::{
     ExternalTables, Mirror, Obstacles, PinnedColumns, SharedSource, SinkTarget, TableDefinition,
     ViewDetails,
@@ -32,6 +33,10 @@ pub enum TableKind {
     ViewOutput(String),
     /// In the job of a sink, the table into which it inserts.
     SinkOutput,
+    /// A sequence. The table has the columns of its state.
+    Sequence(Box<super::Sequence>),
+    /// An enum type, with its labels in their order.
+    Enum(Vec<String>),
 }
 
 /// The rules for the rows of a table without a connector. Its CREATE statement has them all.
@@ -100,6 +105,9 @@ pub struct Attributes {
     /// Why some readers of a mirrored table cannot continue.
     #[serde(skip_serializing_if = "Obstacles::is_empty")]
     pub obstacles: Obstacles,
+    /// What PostgreSQL's DDL has declared about it.
+    #[serde(skip_serializing_if = "Declarations::is_empty")]
+    pub declarations: Declarations,
 }
 
 /// An index of a table or a materialized view.
@@ -171,16 +179,31 @@ impl TableDefinition {
     /// Sets or removes the DEFAULT of a column.
     pub fn set_default(&mut self, column: &str, sql: Option<String>) {
         self.constraints.defaults.remove(column);
+        self.declare(column, |declared| {
+            declared.default = None;
+            declared.default_sequences.clear();
+        });
         self.constraints.defaults.extend(sql.map(|sql| (column.to_owned(), sql)));
     }
 
     /// Names a feature because of which the leader must see each new row, so that no job can write it.
     pub fn enforced_feature(&self) -> Option<&'static str> {
+        let declared = || self.attributes.declarations.columns.values();
         let features = [
             (self.has_enforced_key(), "an enforced PRIMARY KEY"),
             (!self.constraints.checks.is_empty(), "a CHECK constraint"),
             (!self.constraints.identities.is_empty(), "an identity column"),
             (self.unique_indexes().next().is_some(), "a unique index"),
+            (declared().any(|column| column.is_required), "a column that was made NOT NULL"),
+            (
+                self.kind == TableKind::Plain
+                    && declared().any(|column| column.enum_type.is_some()),
+                "an enum column",
+            ),
+            (
+                declared().any(|column| !column.default_sequences.is_empty()),
+                "a DEFAULT from a sequence",
+            ),
         ];
         features.into_iter().find_map(|(has, name)| has.then_some(name))
     }
@@ -216,6 +239,14 @@ impl TableDefinition {
     /// Removes what ties it to other objects of the catalog, for a copy under another name.
     pub fn detach(&mut self) {
         self.attributes.indexes.clear();
+        let Declarations { mut columns, checks, .. } =
+            std::mem::take(&mut self.attributes.declarations);
+        for (column, declared) in &mut columns {
+            if let Some(sequence) = &mut declared.sequence {
+                sequence.name = format!("{}_{column}_seq", crate::short_name(&self.name));
+            }
+        }
+        self.attributes.declarations = Declarations { columns, checks, ..Declarations::default() };
         self.attributes.pins.clear();
         self.attributes.predecessor = None;
         self.attributes.details.clear();

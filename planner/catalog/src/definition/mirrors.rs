@@ -165,6 +165,7 @@ impl TableDefinition {
     /// Returns whether it holds a source or a catalog or is a sink, so that it is no table to users.
     pub fn is_unlisted(&self) -> bool {
         matches!(self.kind, TableKind::Source(_) | TableKind::Catalog(_) | TableKind::Sink { .. })
+            || self.kind_of_holder().is_some()
     }
 
     /// Returns the table that it mirrors, if it belongs to a source.

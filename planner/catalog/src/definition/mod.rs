@@ -1,6 +1,7 @@
 //! The definitions of tables, views and SQL functions.
 
 mod attributes;
+mod declarations;
 mod external;
 mod layout;
 mod managed;
@@ -9,6 +10,7 @@ mod metadata;
 mod mirrors;
 mod obstacles;
 mod pins;
+mod sequences;
 mod sink_spec;
 mod sinks;
 mod sql;
@@ -32,6 +34,10 @@ use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::attributes::{Attributes, Constraints, Identity, Index, TableKind, Uniqueness};
+pub use self::declarations::{
+    ColumnDeclaration, Declarations, Deferral, ForeignKey, IndexDeclaration, IndexOrder,
+    ReferentialAction,
+};
 pub use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalCatalog, ExternalTables};
 pub use self::layout::{Layout, NextLayout};
 pub use self::materialized::{
@@ -42,6 +48,7 @@ pub(crate) use self::mirrors::OWN_TABLE;
 pub use self::mirrors::{GenerationId, Mirror, OnError, SharedSource};
 pub use self::obstacles::{Obstacles, Waiting};
 pub use self::pins::PinnedColumns;
+pub use self::sequences::{Sequence, SequenceOptions};
 pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
 pub use self::sinks::{AddedColumn, SinkTarget};
 pub use self::sql::{default_clauses, metadata_sql, text_sql};
@@ -440,7 +447,7 @@ impl RelationKind<'_> {
     /// Returns the name of the kind, for messages.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Table(_) => "table",
+            Self::Table(table) => table.kind_of_holder().unwrap_or("table"),
             Self::View(_) => "view",
             Self::MaterializedView(view) => view.table.kind_of_view(),
         }

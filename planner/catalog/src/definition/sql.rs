@@ -41,7 +41,9 @@ impl Relation {
                 if (table.dialect() == Dialect::Flink) != session.is_flink() {
                     table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 }
-                table.sql_with(table.unique_clauses())
+                table
+                    .as_declared()
+                    .sql_with([table.unique_clauses(), table.foreign_key_clauses()].concat())
             }
             RelationKind::View(view) if view.pin() != Pin::of(session) => {
                 let mut query = (*view.query).clone();
@@ -113,6 +115,27 @@ impl TableDefinition {
             ))
         };
         self.unique_indexes().filter_map(clause).collect()
+    }
+
+    fn foreign_key_clauses(&self) -> Vec<String> {
+        let clause = |key: &super::ForeignKey| {
+            let definition = key.sql(&identifier_sql(&key.table), identifier_sql);
+            format!("CONSTRAINT {} {definition} NOT ENFORCED", identifier_sql(&key.name))
+        };
+        self.attributes.declarations.foreign_keys.iter().map(clause).collect()
+    }
+
+    /// Returns the table with the types and the NOT NULL that only its declarations have.
+    fn as_declared(&self) -> Self {
+        let mut table = self.clone();
+        for column in &mut table.columns {
+            let Some(declared) = self.declaration(&column.name) else { continue };
+            column.nullable &= !declared.is_required;
+            if let Some(name) = &declared.enum_type {
+                column.declared = identifier_sql(name);
+            }
+        }
+        table
     }
 
     fn sql_with(&self, constraints: Vec<String>) -> String {

@@ -44,7 +44,9 @@ pub(crate) fn of_relation(relation: &Relation) -> Vec<Mention> {
     let table = |name: &String| Mention::of(Namespace::Relation, name);
     match relation.kind() {
         RelationKind::Table(own) => {
-            TABLE_OPTIONS.iter().filter_map(|key| own.options.get(*key)).map(table).collect()
+            let options = TABLE_OPTIONS.iter().filter_map(|key| own.options.get(*key));
+            let owner = own.as_sequence().and_then(|sequence| Some(&sequence.owned_by.as_ref()?.0));
+            options.chain(own.attributes.declarations.mentioned()).chain(owner).map(table).collect()
         }
         RelationKind::View(view) => in_syntax(&*view.query),
         RelationKind::MaterializedView(view) => {

@@ -68,7 +68,18 @@ fn of_insert(insert: &mut Insert, visit: Visit<'_>) {
 }
 
 fn of_write(write: &mut Write, visit: Visit<'_>) {
-    let Write { verb, with, table, alias, assignments, from, filter, returning, locked } = write;
+    let Write {
+        verb,
+        with,
+        table,
+        alias,
+        assignments,
+        from,
+        filter,
+        returning,
+        locked,
+        overrides_identity: _,
+    } = write;
     let written: Ident = table.clone();
     visit(table, Place::Existing);
     if table.value != written.value {
@@ -114,6 +125,11 @@ fn of_table_command(command: &mut TableCommand, visit: Visit<'_>) {
         TableCommand::Write(write) => of_write(write, visit),
         TableCommand::With(statement) => of_writing_with(statement, visit),
         TableCommand::Comment { relation, .. } => visit(relation, Place::Existing),
+        TableCommand::Object(command) => match command.name_mut() {
+            Some((name, Some(mode))) => visit(name, Place::New { is_temporary: mode.temporary }),
+            Some((name, None)) => visit(name, Place::Existing),
+            None => {}
+        },
         TableCommand::Copy { query, .. } => each_table(&mut **query, visit),
     }
 }
@@ -128,9 +144,7 @@ fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
         ViewCommand::Pipeline(command) => of_pipeline_command(command, visit),
         ViewCommand::Subscribe(name)
         | ViewCommand::Index(
-            IndexCommand::Create { relation: name, .. }
-            | IndexCommand::DropConstraint { relation: name, .. }
-            | IndexCommand::Show(Some(name)),
+            IndexCommand::Create { relation: name, .. } | IndexCommand::Show(Some(name)),
         ) => visit(name, Place::Existing),
         ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(None))
         | ViewCommand::Show

@@ -1,6 +1,7 @@
 //! Flink's syntax that is recognised on tokens, because sqlparser has no hook for it.
 
 mod as_of;
+mod catalog;
 mod conflict;
 mod decimal;
 mod locks;
@@ -15,6 +16,8 @@ mod version;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+pub(crate) use self::catalog::is_catalog_query;
+pub(super) use self::catalog::without_catalog_schema;
 pub(crate) use self::decimal::has_bare_decimal;
 pub(super) use self::objects::for_each_object;
 pub(super) use self::postgres::{BARE_NUMERIC, WIDE_FLOAT, in_postgres, postgres_start};

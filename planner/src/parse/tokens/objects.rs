@@ -5,9 +5,21 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::is_word;
 
 /// The words that may precede the names, and those that may follow them.
-const BEFORE: [&str; 9] =
-    ["TEMPORARY", "MATERIALIZED", "TABLE", "VIEW", "INDEX", "SCHEMA", "ROLE", "IF", "EXISTS"];
-const AFTER: [&str; 3] = ["CASCADE", "RESTRICT", "PURGE"];
+const BEFORE: [&str; 12] = [
+    "ONLY",
+    "SEQUENCE",
+    "TYPE",
+    "TEMPORARY",
+    "MATERIALIZED",
+    "TABLE",
+    "VIEW",
+    "INDEX",
+    "SCHEMA",
+    "ROLE",
+    "IF",
+    "EXISTS",
+];
+const AFTER: [&str; 6] = ["RESTART", "CONTINUE", "IDENTITY", "CASCADE", "RESTRICT", "PURGE"];
 
 pub(in crate::parse) fn for_each_object(tokens: Vec<TokenWithSpan>) -> Vec<Vec<TokenWithSpan>> {
     let is_among =

@@ -6,6 +6,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::{is_word, word};
+use crate::parse::types::is_own_type;
 
 /// The keywords that mark `float` and a bare `numeric` for the parser of types. The words keep their
 /// text, because they may be names.
@@ -43,19 +44,17 @@ pub(in crate::parse) fn in_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWith
         };
         let is_after = |wanted: Token| changed.last().is_some_and(|last| last.token == wanted);
         let is_cast = is_after(Token::DoubleColon);
+        let follows = |word| changed.last().is_some_and(|last| is_word(last, word));
+
         match &mut token.token {
             Token::Word(name) if name.quote_style.is_none() => {
                 name.value.make_ascii_lowercase();
                 match name.value.as_str() {
                     _ if is_after(Token::Period) => {}
-                    "pg_catalog"
-                        if tokens.next_if(|next| next.token == Token::Period).is_some() =>
-                    {
-                        continue;
-                    }
                     "float" if !is_cast => name.keyword = WIDE_FLOAT,
                     "numeric" | "decimal" | "dec" if !is_cast => name.keyword = BARE_NUMERIC,
-                    test @ ("isnull" | "notnull") => {
+
+                    test @ ("isnull" | "notnull") if !follows("AS") => {
                         let standard = if test == "isnull" { "IS NULL" } else { "IS NOT NULL" };
                         changed.extend(words(standard));
                         continue;
@@ -99,7 +98,35 @@ pub(in crate::parse) fn in_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWith
         }
         changed.push(token);
     }
+    mark_names(&mut changed);
     changed
+}
+
+/// Marks the names that the parser would not take for such: the type of a CAST that only name resolution
+/// knows, and the alias `at`.
+fn mark_names(tokens: &mut [TokenWithSpan]) {
+    // Whether each open parenthesis is that of a CAST.
+    let mut are_casts = Vec::new();
+    for index in 1..tokens.len() {
+        let [follows_cast, follows_as] =
+            ["CAST", "AS"].map(|word| is_word(&tokens[index - 1], word));
+        let is_clause = |next: &TokenWithSpan| {
+            is_word(next, "TIME") || is_word(next, "LOCAL") || next.token == Token::LParen
+        };
+        let is_alias =
+            is_word(&tokens[index], "AT") && !tokens.get(index + 1).is_none_or(is_clause);
+        match &mut tokens[index].token {
+            Token::LParen => are_casts.push(follows_cast),
+            Token::RParen => drop(are_casts.pop()),
+            Token::Word(name)
+                if follows_as && are_casts.last() == Some(&true) && !is_own_type(&name.value) =>
+            {
+                name.quote_style.get_or_insert('"');
+            }
+            Token::Word(name) if is_alias => name.keyword = Keyword::NoKeyword,
+            _ => {}
+        }
+    }
 }
 
 /// Returns whether a token may be the unit of an interval.

@@ -14,11 +14,7 @@ const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (&["DESCRIBE"], &["CATALOG"], "use SHOW CREATE CATALOG"),
     (&["DESCRIBE", "SHOW CREATE"], &["DATABASE", "SCHEMA"], "use SHOW SCHEMAS"),
     (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE"], ""),
-    (
-        &["ALTER", "DESCRIBE", "SHOW CREATE"],
-        &["INDEX"],
-        "use CREATE INDEX, DROP INDEX or SHOW INDEXES",
-    ),
+    (&["DESCRIBE", "SHOW CREATE"], &["INDEX"], "use CREATE INDEX, DROP INDEX or SHOW INDEXES"),
     (&["ALTER"], &["FUNCTION"], "use CREATE OR REPLACE"),
     (&["ALTER"], &["ROLE"], "use GRANT, REVOKE or ALTER USER"),
     (ON_OBJECTS, &["TRIGGER"], "use a materialized view, or SUBSCRIBE"),
@@ -53,7 +49,6 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
     (&["USING CONNECTION"], "USING CONNECTION", "put the options in WITH"),
     (&["PERIOD FOR SYSTEM_TIME"], "PERIOD FOR SYSTEM_TIME", ""),
     (&["UNIQUE ( SELECT"], "the UNIQUE predicate", ""),
-    (&["FOREIGN KEY ("], "a FOREIGN KEY", ""),
     (&["LANGUAGE PLPGSQL", "^ DO"], "PL/pgSQL", SQL_FUNCTIONS),
     (&["ON DUPLICATE KEY"], "ON DUPLICATE KEY UPDATE", "use ON CONFLICT … DO UPDATE"),
     (&["WHERE CURRENT OF"], "WHERE CURRENT OF", "compare the key"),
@@ -87,7 +82,7 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
         "write ALL(ARRAY[…])",
     ),
     (&[") CONTAINS", ") PRECEDES", ") SUCCEEDS", ") IMMEDIATELY"], "a period predicate", ""),
-    (&["NEXT VALUE FOR", "CURRENT VALUE FOR"], "a sequence", ""),
+    (&["NEXT VALUE FOR", "CURRENT VALUE FOR"], "NEXT VALUE FOR", "use nextval or currval"),
     (&["CURSOR ( SELECT"], "CURSOR", ""),
 ];
 

@@ -50,7 +50,7 @@ fn unsupported_features_are_refused_by_name() {
         ("EXPLAIN CHANGELOG_MODE, ESTIMATED_COST SELECT 1", "ESTIMATED_COST"),
         ("CREATE TABLE t LIKE orders AS SELECT 1", "both LIKE and AS"),
         ("ALTER TABLE orders MODIFY s INT", "MODIFY of a column"),
-        ("ALTER TABLE orders RENAME s TO t", "RENAME of a column"),
+        ("ALTER TABLE orders RENAME s TO t", "renaming a column"),
         ("ALTER TABLE orders ADD n INT AFTER id", "FIRST or AFTER"),
         ("ALTER TABLE orders ADD PRIMARY KEY (id) NOT ENFORCED", "ADD PRIMARY KEY"),
         ("ALTER TABLE orders ADD PARTITION (s = 'a')", "ADD PARTITION"),

@@ -107,7 +107,6 @@ fn unsupported_indexes_are_refused_by_name() {
         "CREATE INDEX ON plain (a)",
         "CREATE INDEX BY_N ON t (a)",
         "DROP INDEX by_m",
-        "ALTER INDEX by_n RENAME TO m",
     ] {
         let error = plan(&mut session, statement).unwrap_err().0.remove(0);
         writeln!(text, "{statement}\n  {} {error}", error.code).unwrap();

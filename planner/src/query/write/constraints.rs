@@ -50,12 +50,13 @@ pub(crate) fn bind_check(
 /// `resolved` is the INSERT after name resolution.
 ///
 /// # Errors
-/// If it has a value for a column that is GENERATED ALWAYS.
+/// If it has a value for a column that is GENERATED ALWAYS, unless it `overrides` that.
 pub(super) fn generated_columns(
     table: &TableDefinition,
     insert: &Insert,
     resolved: &Insert,
-) -> Result<Vec<usize>, SqlError> {
+    overrides: bool,
+) -> Result<Vec<String>, SqlError> {
     let (written, mut generated) = (written_columns(table, resolved), Vec::new());
     for (name, identity) in table.constraints.identities.clone() {
         let position = written.iter().position(|column| *column == name);
@@ -68,15 +69,37 @@ pub(super) fn generated_columns(
                 .collect(),
             (Some(_), _) => vec![false],
         };
-        if identity == Identity::Always && defaults.contains(&false) {
+        if identity == Identity::Always && defaults.contains(&false) && !overrides {
             return Err(always_generated(&name, insert.table.span));
         }
         generated.extend(defaults.contains(&true).then_some(name));
     }
-    Ok(table.physical_indices(&generated))
+    Ok(generated)
 }
 
 pub(super) fn always_generated(column: &str, span: Span) -> SqlError {
     let message = format!("column '{column}' is GENERATED ALWAYS, and cannot be given a value");
     SqlError::at(SqlErrorCode::GeneratedValue, span, message)
+}
+
+/// Returns a condition for each enum column, with the name of its type. It fails for any other string.
+///
+/// # Errors
+/// If a type does not exist.
+pub(super) fn label_checks(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+) -> Result<Vec<(String, String)>, SqlError> {
+    let columns = table
+        .physical_columns()
+        .filter_map(|column| Some((&column.name, table.enum_type_of(&column.name)?)));
+    let checks = columns.map(|(column, name)| {
+        let position = crate::resolve::enum_position_sql(
+            context.session,
+            name,
+            &crate::types::identifier_sql(column),
+        )?;
+        Ok((name.to_owned(), format!("{position} > 0")))
+    });
+    checks.collect()
 }

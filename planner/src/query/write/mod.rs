@@ -19,6 +19,7 @@ mod with;
 use std::sync::Arc;
 
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_catalog::{RelationKind, TableDefinition};
 use rainstorm_core::connector::timeline::Definition;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -29,8 +30,6 @@ use self::source::Source;
 pub(crate) use self::source::check_default;
 pub(crate) use self::syntax::{assignments, parameter_query, returning_query};
 pub(crate) use self::with::plan_writing_with;
-use rainstorm_catalog::{RelationKind, TableDefinition};
-
 use super::mode::Planned;
 use super::{BATCH_PLAN, Explained, job_graph};
 use crate::context::{QueryContext, Session};
@@ -114,7 +113,15 @@ impl BoundWrite {
             Some(insert) => {
                 let resolved = resolve_insert(context, &insert)?;
                 let mut bound = Self::of_insert(context, &resolved, table)?;
-                bound.plan.generated = constraints::generated_columns(table, &insert, &resolved)?;
+                bound.plan.generate(
+                    table,
+                    &constraints::generated_columns(
+                        table,
+                        &insert,
+                        &resolved,
+                        write.overrides_identity,
+                    )?,
+                );
                 bound
             }
             None if write.locked.is_some() => Self::new(context, WriteKind::Lock, table)?,
@@ -215,19 +222,16 @@ impl BoundWrite {
             SqlError::at(SqlErrorCode::Internal, Span::empty(), message)
         })?;
         let columns = table.physical_columns().enumerate();
-        let required = columns.filter(|(index, column)| {
-            !column.nullable
-                || storage.key.contains(index)
-                || table.added_key().contains(&column.name)
-        });
+        let required =
+            columns.filter(|(index, column)| table.requires(column) || storage.key.contains(index));
         let check = |(name, sql): (String, String)| Ok((name, bind_check(context, table, &sql)?));
-        let checks = table
+        let conditions = table
             .constraints
             .checks
             .clone()
             .into_iter()
-            .map(check)
-            .collect::<Result<_, SqlErrors>>()?;
+            .chain(constraints::label_checks(context, table)?);
+        let checks = conditions.map(check).collect::<Result<_, SqlErrors>>()?;
         let plan = WritePlan {
             kind,
             checks,
@@ -235,6 +239,8 @@ impl BoundWrite {
             arbiters: Vec::new(),
             on_locked: OnLocked::Wait,
             generated: Vec::new(),
+            sequences: Vec::new(),
+            purpose: crate::write::Purpose::Statement,
             is_enforced: table.has_enforced_key(),
             has_versions: table.has_versions(),
             required: required.map(|(index, _)| index).collect(),
@@ -291,7 +297,7 @@ fn arbiters(
     let OnConflict { span, columns, constraint } = conflict;
     let (name, is_update) = (&table.name, !write.assignments.is_empty());
     let invalid = |message: String| SqlError::at(SqlErrorCode::InvalidStatement, *span, message);
-    let key = (format!("{}_pkey", rainstorm_catalog::short_name(name)), plan.table.key.clone());
+    let key = (table.key_name(), plan.table.key.clone());
     let mut all: Vec<_> =
         plan.unique.iter().map(|index| (index.name.clone(), index.columns.clone())).collect();
     all.splice(..0, Some(key).filter(|(_, columns)| !columns.is_empty()));

@@ -53,7 +53,15 @@ impl<'a> Source<'a> {
         table.for_sink().map_err(|error| error.or_at(insert.table.span))?;
         let bound =
             system::bind_rows(context, &insert.source, RowOrder::Shown, false).map_err(place)?;
-        let inputs = Inputs::of(&bound).map_err(place)?;
+        let mut inputs = Inputs::of(&bound).map_err(place)?;
+
+        // The defaults are added later.
+        inputs.needs_leader |= table
+            .attributes
+            .declarations
+            .columns
+            .values()
+            .any(|column| !column.default_sequences.is_empty());
         let rejects = Rejects::of(context, &bound, None).map_err(place)?;
         Ok(Self { context, insert, table, bound, inputs, rejects })
     }
@@ -149,7 +157,8 @@ pub(super) fn values_plan(
     insert: &Insert,
     table: &TableDefinition,
 ) -> Option<Arc<ValuesPlan>> {
-    let is_plain = insert.partition.is_empty() && !insert.overwrite;
+    let is_plain =
+        insert.partition.is_empty() && !insert.overwrite && !context.session.client.is_used();
     // Flink's dialect gives literals other types, and PostgreSQL's rounds timestamps.
     let is_rounded = |column: &Column| {
         matches!(column.data_type, DataType::Timestamp(..)) && !column.declared.ends_with("(6)")

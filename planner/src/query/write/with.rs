@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef};
 use rainstorm_catalog::{Column, undeclared};
+use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::postgres::label::{Label, LabelledType};
 use sqlparser::ast::{Cte, Ident, ObjectName, Query, Spanned as _, Visitor};
@@ -27,7 +28,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::explain::plan_text;
 use crate::parse::snippet;
 use crate::query::{BATCH_PLAN, Explained, label_step, plan_select};
-use crate::resolve::resolve_result;
+use crate::resolve::{ColumnType, query_types, resolve_result};
 use crate::steps::Step;
 use crate::syntax::{Write, WritingWith};
 use crate::types::identifier_sql;
@@ -88,8 +89,9 @@ impl PartPlanner<'_> {
         if let Some(write) = self.statement.writes.get(&position) {
             match (self.write(write)?, reads.first()) {
                 (Some(returning), _) => {
+                    let types = self.returned_types(write);
                     self.scope.push(cte.clone());
-                    self.read_last_part(&returning);
+                    self.read_last_part(&returning, types);
                 }
                 (None, None) => {}
                 (None, Some(span)) => {
@@ -103,7 +105,12 @@ impl PartPlanner<'_> {
         if reads.len() > 1 && self.statement.writes.range(position..).next().is_some() {
             let query = self.query(&all_rows(&name.value), RowOrder::Ignored)?;
             self.parts.push(WithPart::Query(Arc::clone(&query)));
-            self.read_last_part(&query);
+            let context = QueryContext { session: &self.session, ..self.context };
+            let types = query_types(
+                context,
+                &self.statement.query_after(&self.scope, &all_rows(&name.value)),
+            );
+            self.read_last_part(&query, types);
         }
         Ok(())
     }
@@ -134,13 +141,33 @@ impl PartPlanner<'_> {
         Ok(query)
     }
 
+    /// Returns the types of the columns of RETURNING.
+    fn returned_types(&self, write: &Write) -> Vec<ColumnType> {
+        let write = self.statement.write_after(&self.scope, write);
+        let [table, alias] =
+            [&write.table, write.qualifier()].map(|name| identifier_sql(&name.value));
+        let query = super::syntax::query_of(
+            &write,
+            &format!("SELECT 1 FROM {table} AS {alias}"),
+            |select| select.projection.clone_from(&write.returning),
+        );
+        query_types(QueryContext { session: &self.session, ..self.context }, &query)
+    }
+
     /// Makes the last WITH query in scope read the rows of the last part, which `query` computes.
-    fn read_last_part(&mut self, query: &BatchQuery) {
+    fn read_last_part(&mut self, query: &BatchQuery, types: Vec<ColumnType>) {
         let number = self.parts.len() - 1;
         let name = format!("rows of part {number}");
         let columns = query.plan.schema().fields().iter().map(column_of).collect();
         let dialect = self.session.settings.semantics().dialect;
         add_rows(&mut self.session, (&name, &WithPart::url(number)), columns, dialect);
+        if let Some(rows) = self.session.temporary.exact_table(&name).cloned() {
+            let mut table = TableDefinition::clone(&rows);
+            for (column, of) in rows.columns.iter().zip(types) {
+                table.declare(&column.name, |declared| declared.enum_type = of.enum_type);
+            }
+            self.session.temporary.put_relation(Relation::Table(Arc::new(table)));
+        }
         if let Some(cte) = self.scope.last_mut() {
             cte.query = all_rows(&name);
         }

@@ -31,25 +31,27 @@ const INTERVAL_FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours",
 impl Resolver<'_> {
     pub(super) fn function(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
         let Expr::Function(function) = expr else { return Kind::Other };
-        let (name, span) =
-            (function.name.to_string().replace('"', "").to_lowercase(), function.name.span());
-        if self.is_postgres()
-            && name == "array"
-            && matches!(function.args, FunctionArguments::Subquery(_))
-        {
+        let name = function.name.to_string().replace(['"', '`'], "").to_lowercase();
+        let span = function.name.span();
+        let has_query = matches!(function.args, FunctionArguments::Subquery(_));
+        if self.is_postgres() && name == "array" && has_query {
             return self.array_of_query(expr, scope);
+        }
+        let is_of_catalog = self.is_catalog_function(&name);
+        if is_of_catalog {
+            self.prepare_catalog_call(function, &name);
         }
         let kinds = self.arguments(function, &name, scope);
         if let Some(definition) = self.context.session.function(&name) {
-            for ((argument, kind), (_, wanted)) in
-                values(function).zip(&kinds).zip(&definition.args)
-            {
+            let given = values(function).zip(&kinds);
+            for ((argument, kind), (_, wanted)) in given.zip(&definition.args) {
                 self.give_type(argument, kind, &Kind::of_arrow(wanted));
                 self.round_floats(argument, kind, &Kind::of_arrow(wanted));
             }
             return Kind::of_arrow(&definition.return_type);
         }
-        let special = self.special_call(expr, &name, &kinds);
+        let special =
+            self.special_call(expr, &name, &kinds).or_else(|| self.enum_call(expr, &name, &kinds));
         if let Some(kind) = special.or_else(|| self.jsonb_call(expr, &name, &kinds)) {
             return kind;
         }
@@ -80,18 +82,22 @@ impl Resolver<'_> {
                 kind
             };
         }
-        if has_more {
+        let is_record = name == "_pg_expandarray";
+        if has_more && !is_record {
             return self.refuse(expr, &format!("{} outside FROM", name.to_uppercase()));
         }
         self.convert_arguments(&found, values(function), &kinds);
         if found.signature.template.is_none() {
             order_distinct_values(function);
+            if is_of_catalog {
+                self.fold_constant(expr, &name, &kind);
+            }
             return self.with_places(expr, &name).unwrap_or(kind);
         }
         let arguments: Vec<_> = values(function).map(taken).collect();
         let value = self.fill(&found, &arguments, Some(function));
         *expr = if found.signature.returns_set { call("unnest", vec![value], span) } else { value };
-        kind
+        if is_record { Kind::Other } else { kind }
     }
 
     /// Translates the arguments and the clauses of a call, and returns the kinds of the arguments.

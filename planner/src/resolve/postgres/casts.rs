@@ -7,6 +7,7 @@ use rainstorm_core::postgres::number::plain_decimal;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::postgres::parse_interval_in;
+use sqlparser::ast::ObjectNamePart;
 use sqlparser::ast::{Array, ArrayElemTypeDef, DataType as SqlType, Expr, Spanned as _, Value};
 
 use super::template::{literal, number, string, taken, text};
@@ -29,6 +30,17 @@ impl Resolver<'_> {
         }
         let span = expr.span();
         self.note_parameter(expr, to);
+        match to {
+            Kind::Enum(_) => return self.check_label(expr, from, to),
+            Kind::Named(of) if *from == Kind::Untyped || from.is_text() => {
+                if !self.fold_name(expr, of) {
+                    self.errors.extend(self.context.session.client.snapshot(of, span).err());
+                    *expr = self.filled(&format!("{of}(CAST($0 AS STRING))"), &[taken(expr)]);
+                }
+                return;
+            }
+            _ => {}
+        }
         let converted = match (from, string(expr)) {
             (Kind::Untyped, Some(value)) => self.read_literal(value, to).map_err(|()| {
                 let message = format!("invalid input syntax for type {to}: '{value:.100}'");
@@ -45,9 +57,10 @@ impl Resolver<'_> {
     /// Notes that a parameter stands for a UUID or for JSON, which binding takes for a string.
     pub(super) fn note_parameter(&mut self, expr: &Expr, kind: &Kind) {
         if let Some(Value::Placeholder(name)) = literal(expr)
-            && let Some(labelled) = kind.labelled().filter(|_| kind.is_logical())
+            && let Some(labelled) =
+                kind.labelled().filter(|_| kind.is_logical() || *kind.leaf() == Kind::Oid)
         {
-            let label = Label { name: None, element: Some(labelled) };
+            let label = Label { element: Some(labelled), ..Label::default() };
             self.parameters.push(label.attach(&Field::new(name, kind.arrow(), true)));
         }
     }
@@ -77,7 +90,13 @@ impl Resolver<'_> {
                     "CAST(CURRENT_DATE AS TIMESTAMP(6)) + postgres_make_interval(0, $0 - 1, 0)";
                 typed(self.filled(template, &[number(day)]))
             }
-            Kind::Array(element) => {
+            Kind::Array(element) if let Kind::Named(of) = **element => {
+                let read = |name: Option<String>| {
+                    self.filled(&format!("{of}($0)"), &[text(&name.unwrap_or_default())])
+                };
+                array_of(array::parse(value).ok_or(())?.into_iter().map(read).collect(), to)
+            }
+            Kind::Array(element) | Kind::Vector { element, .. } => {
                 let read = |value: Option<String>| match value {
                     Some(value) => self.read_literal(&value, element),
                     None => Ok(cast_to(Expr::value(Value::Null), element)),
@@ -110,7 +129,7 @@ impl Resolver<'_> {
                 );
                 return self.converted(number, &Kind::Numeric, to);
             }
-            (Array(own), Array(element)) => {
+            (Array(own) | Kind::Vector { element: own, .. }, Array(element)) => {
                 return self.converted_array(value, own, element).ok_or_else(refused);
             }
             (Other, _) if to.is_integer() => {
@@ -201,13 +220,13 @@ impl Resolver<'_> {
         }
         let declared = declared_type(sql);
         match (&to, declared_length(&declared), digits_of(&declared)) {
+            (Kind::Array(element), ..) if matches!(from, Kind::Vector { .. }) => {
+                return Kind::Vector { element: element.clone(), is_cast: true };
+            }
             (Kind::Numeric, ..) if keeps_places && *from != Kind::Numeric => return Kind::Decimal,
             (Kind::Varchar, Some(length), _) => {
-                *expr = call(
-                    "left",
-                    vec![taken(expr), number(length)],
-                    sqlparser::tokenizer::Span::empty(),
-                );
+                let arguments = vec![taken(expr), number(length)];
+                *expr = call("left", arguments, sqlparser::tokenizer::Span::empty());
             }
             _ if *to.leaf() == Kind::Decimal => *expr = cast(taken(expr), custom_type(declared)),
             (Kind::Timestamp | Kind::Instant, _, Some(digits @ ..6)) => {
@@ -267,7 +286,18 @@ impl Resolver<'_> {
                 let digits: Option<u8> = digits.to_string().trim_matches(['(', ')']).parse().ok();
                 if digits.is_some_and(|digits| digits <= 24) { "REAL" } else { "DOUBLE" }.to_owned()
             }
-            SqlType::Custom(name, _) if name.to_string() == "name" => "STRING".to_owned(),
+            SqlType::Custom(name, _) if name.to_string() == "name" && !self.is_postgres() => {
+                "STRING".to_owned()
+            }
+            // Only `"char"` differs from the type without quotes.
+            SqlType::Custom(name, modifiers)
+                if modifiers.is_empty()
+                    && let [ObjectNamePart::Identifier(name)] = &name.0[..]
+                    && name.quote_style == Some('"')
+                    && name.value != "char" =>
+            {
+                name.value.clone()
+            }
             SqlType::Decimal(digits) | SqlType::Dec(digits) if self.is_postgres() => {
                 format!("NUMERIC{digits}")
             }
@@ -282,10 +312,20 @@ impl Resolver<'_> {
 
     /// Returns a value as the text that a client would see.
     pub(super) fn output(&self, value: Expr, kind: &Kind) -> Expr {
-        let template = match kind {
-            Kind::Untyped | Kind::SmallInt | Kind::Int | Kind::BigInt | Kind::Decimal => {
-                "CAST($0 AS STRING)"
+        match self.catalog_output(&value, kind) {
+            Some(texts) if matches!(kind, Kind::Array(_)) => {
+                return self.output(texts, &Kind::Text.array());
             }
+            Some(text) => return text,
+            None => {}
+        }
+        let template = match kind {
+            Kind::Untyped
+            | Kind::SmallInt
+            | Kind::Int
+            | Kind::BigInt
+            | Kind::Oid
+            | Kind::Decimal => "CAST($0 AS STRING)",
             _ if kind.arrow() == DataType::Utf8View => return value,
             _ => "postgres_text($0, $zone, $1)",
         };
@@ -294,10 +334,16 @@ impl Resolver<'_> {
 
     /// Returns an array with such texts for its elements.
     pub(super) fn outputs(&self, value: Expr, kind: &Kind) -> Expr {
+        if let Some(texts) =
+            self.catalog_output(&value, kind).filter(|_| matches!(kind, Kind::Array(_)))
+        {
+            return texts;
+        }
         self.filled("postgres_texts($0, $zone, $1)", &[value, flag(*kind.leaf() == Kind::Numeric)])
     }
 
     pub(super) fn to_json(&self, value: Expr, kind: &Kind) -> Expr {
+        let value = self.catalog_output(&value, kind).unwrap_or(value);
         let fields = match (&value, kind) {
             (_, Kind::Json | Kind::Jsonb) => return value,
             (Expr::Function(row), Kind::Record(kinds)) => {

@@ -25,8 +25,12 @@ const INDEX_MAX: i32 = i32::MAX;
 impl Resolver<'_> {
     /// Translates an expression, and returns its kind.
     pub(super) fn typed(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        if let Some(kind) = self.implicit_value(expr, scope) {
+            return kind;
+        }
         match expr {
             _ if Pin::of_expr(expr).is_some() => Kind::Other,
+
             Expr::Identifier(_) => self.column(expr, scope),
             Expr::CompoundIdentifier(names) => qualified_kind(names, scope),
             Expr::Value(_) => self.value(expr),
@@ -45,7 +49,7 @@ impl Resolver<'_> {
             Expr::Subquery(query) => self.subquery_kinds(query, scope).pop().unwrap_or_default(),
             Expr::Case { operand, conditions, else_result, .. } => {
                 let (tests, results): (Vec<_>, Vec<_>) =
-                    conditions.iter_mut().map(|it| (&mut it.condition, &mut it.result)).unzip();
+                    conditions.iter_mut().map(|when| super::catalog::parts_of(when, scope)).unzip();
                 self.comparable(operand.as_deref_mut().into_iter().chain(tests), scope);
                 let results = results.into_iter().chain(else_result.as_deref_mut());
                 self.unify(results, Purpose::Value, scope).settled()
@@ -61,7 +65,9 @@ impl Resolver<'_> {
             }
             Expr::Between { expr, low, high, .. } => {
                 let low = if let Expr::Prefixed { value, .. } = &mut **low { value } else { low };
-                self.compared([&mut **expr, low, high], scope)
+                let kind = self.comparable([&mut **expr, &mut *low, &mut **high], scope);
+                self.order_by_labels(&kind, [&mut **expr, low, high]);
+                Kind::Boolean
             }
             Expr::IsDistinctFrom(left, right) | Expr::IsNotDistinctFrom(left, right) => {
                 self.compared([&mut **left, right], scope)
@@ -108,7 +114,7 @@ impl Resolver<'_> {
     /// Gives a string literal the type of its context. The default dialect converts other values.
     pub(super) fn give_type(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
         self.note_parameter(expr, to);
-        let applies = self.is_postgres() || to.is_logical();
+        let applies = self.is_postgres() || to.is_logical() || to.is_enum();
         if applies && *from == Kind::Untyped && string(expr).is_some() {
             self.convert(expr, from, to);
         }
@@ -232,12 +238,19 @@ impl Resolver<'_> {
             }
             _ => return Kind::Other,
         };
-        let sql = self.spelling(data_type);
+        let (sql, enum_type) = (self.spelling(data_type), self.enum_type(data_type));
         let (from, to) = (self.typed(&mut value, scope), Kind::named(&sql));
+        if let Some(to) = enum_type.filter(|_| !is_try) {
+            self.check_label(&mut value, &from, &to);
+            *expr = value;
+            return to;
+        }
         let applies = self.is_postgres()
             || from.is_logical()
             || is_new_type(&sql)
-                && (to.is_logical() || string(&value).is_some_and(|text| text.starts_with('{')));
+                && (to.is_logical()
+                    || to.leaf().is_oid()
+                    || string(&value).is_some_and(|text| text.starts_with('{')));
         if applies && !is_try && *to.leaf() != Kind::Other {
             let kind = self.cast(&mut value, &from, &sql);
             *expr = value;
@@ -296,7 +309,7 @@ impl Resolver<'_> {
                 }
                 Subscript::Slice { .. } => break,
             };
-            if !(kind == Kind::Jsonb
+            if !(matches!(kind, Kind::Jsonb | Kind::Name)
                 || kind.element().is_some() && (self.is_postgres() || kind.is_logical()))
             {
                 break;
@@ -412,7 +425,7 @@ pub(super) fn qualified_kind(names: &[Ident], scope: &Scope<'_>) -> Kind {
 /// Returns whether a cast to a type was refused, or needs a literal of PostgreSQL.
 pub(super) fn is_new_type(sql: &str) -> bool {
     let kind = Kind::named(sql);
-    kind.is_logical() || kind.element().is_some()
+    kind.is_logical() || kind.is_oid() || kind.element().is_some()
 }
 
 /// Returns the kind of an expression that has the same meaning in all dialects.

@@ -13,10 +13,13 @@
 //!   its parts
 //! - `signatures`: the table of functions and operators, whose right sides `template` fills
 //! - `query` and `select`: the rules for whole clauses
+//! - `catalog`: the functions and types of `pg_catalog`; `enums`: the order of enums
 //! - `from`: functions in FROM; `names`: the names of columns; `jsonb`: comparisons of `jsonb`
 
 mod calls;
 mod casts;
+mod catalog;
+mod enums;
 mod expression;
 mod floats;
 mod from;
@@ -32,15 +35,16 @@ mod template;
 
 use std::ops::ControlFlow;
 
+use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{Expr, FormatClause, Query, UnaryOperator, VisitMut, VisitorMut};
 
+pub(crate) use self::catalog::sequence_name;
+pub(crate) use self::enums::enum_position_sql;
 pub(super) use self::names::column_name;
-pub(crate) use self::query::Target;
-pub(super) use self::select::{group_by_dependents, order_by_input};
-use rainstorm_catalog::syntax::pin::Pin;
-
 use self::numeric_booleans::as_numbers;
+pub(crate) use self::query::Target;
+pub(super) use self::select::{group_by_dependents, order_by_input, unnest_apart};
 use self::signatures::signatures;
 use super::Resolver;
 use super::expression::is_built_in;
@@ -50,7 +54,7 @@ use crate::parse::interval::length_of;
 use crate::visit::{visit_expressions, visit_mut};
 
 /// Returns whether PostgreSQL has a function that we translate.
-pub(super) fn is_known(name: &str) -> bool {
+pub(crate) fn is_known(name: &str) -> bool {
     !signatures(&name.to_lowercase()).is_empty()
 }
 
@@ -102,10 +106,14 @@ impl Resolver<'_> {
         };
         match part {
             Expr::Identifier(name) => {
-                scope.kind_of(None, &name.value).is_some_and(|it| it.is_logical())
+                scope
+                    .kind_of(None, &name.value)
+                    .is_some_and(|kind| kind.is_logical() || kind.is_enum())
+                    || Self::is_bare_call(name, scope)
             }
             Expr::CompoundIdentifier(names) => {
-                expression::qualified_kind(names, scope).is_logical()
+                let kind = expression::qualified_kind(names, scope);
+                kind.is_logical() || kind.is_enum()
             }
             Expr::BinaryOp { op, .. } => has_new_form(&op.to_string()),
             Expr::Cast { data_type, .. } => expression::is_new_type(&data_type.to_string()),

@@ -78,7 +78,11 @@ impl Resolver<'_> {
             }
             return Kind::Boolean;
         }
-        match self.comparable([&mut *left, right], scope).leaf() {
+        let kind = self.comparable([&mut *left, &mut *right], scope);
+        if is_ordering {
+            self.order_by_labels(&kind, [&mut *left, right]);
+        }
+        match kind.leaf() {
             kind if self.has_key(kind) => Kind::Boolean,
             Kind::Json => self.refuse(left, "comparing json without a cast to jsonb"),
             Kind::Jsonb if is_ordering => self.refuse(left, "ordering jsonb"),
@@ -135,10 +139,16 @@ impl Resolver<'_> {
 
     /// Translates a comparison with ANY or ALL.
     pub(super) fn quantified(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let (Expr::AnyOp { left, right, .. } | Expr::AllOp { left, right, .. }) = expr else {
+        let (Expr::AnyOp { left, right, compare_op, .. } | Expr::AllOp { left, right, compare_op }) =
+            expr
+        else {
             return Kind::Other;
         };
         let (value, values) = (self.typed(left, scope), self.typed(right, scope));
+        if (value.is_enum() || values.leaf().is_enum()) && !matches!(compare_op, Op::Eq | Op::NotEq)
+        {
+            return self.refuse(expr, "ordering an enum with ANY or ALL");
+        }
         self.note_parameter(right, &value.clone().array());
         let other = match &**right {
             Expr::Subquery(_) => values.clone(),

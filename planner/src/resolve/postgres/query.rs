@@ -27,7 +27,8 @@ pub(crate) struct Target {
 
 impl Target {
     pub(crate) fn of(table: &TableDefinition, column: &Column) -> Self {
-        let kind = Kind::of_column(&column.declared, &column.data_type);
+        let of_enum = table.enum_type_of(&column.name).map(|name| Kind::Enum(name.into()));
+        let kind = of_enum.unwrap_or_else(|| Kind::of_column(&column.declared, &column.data_type));
         let length = declared_length(&column.declared)
             .filter(|_| kind.is_text() && table.managed().is_some());
         Self { kind, declared: column.declared.clone(), length }
@@ -237,7 +238,7 @@ impl Resolver<'_> {
         let is_new = to.is_logical() || (is_literal && to.element().is_some());
         let rounds = to.leaf().is_integer() && (from.leaf().is_decimal() || from.leaf().is_float());
         let drops_time = *to == Kind::Date && matches!(from, Kind::Timestamp | Kind::Instant);
-        let prints = to.is_text() && !from.is_text() && *from != Kind::Other;
+        let prints = to.is_text() && !to.is_enum() && !from.is_text() && *from != Kind::Other;
         let is_corrected = self.is_postgres() && self.version() >= SemanticsVersion::V4;
         if self.round_floats(value, from, to) {
             return;

@@ -35,7 +35,7 @@ impl Resolver<'_> {
 }
 
 /// Returns the fields of a row that a translated expression constructs. Other values have none.
-fn fields_of(expr: &Expr) -> Vec<&Expr> {
+pub(super) fn fields_of(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Nested(inner) => fields_of(inner),
         Expr::Tuple(fields) => fields.iter().collect(),

@@ -3,7 +3,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, SetExpr, TableFactor,
+    Distinct, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, SetExpr,
+    TableFactor,
 };
 
 use super::template::number;
@@ -92,14 +93,62 @@ pub(in crate::resolve) fn order_by_input(
         let expr = std::mem::replace(&mut key.expr, Expr::Identifier(alias.clone()));
         select.projection.push(SelectItem::ExprWithAlias { expr, alias });
     }
-    let mut outer = snippet::query("SELECT 1 FROM (SELECT 1) AS `sorted rows`");
+    let items = names.into_iter().map(|name| SelectItem::UnnamedExpr(Expr::Identifier(name)));
+    select_from_itself(select, "SELECT 1 FROM (SELECT 1) AS `sorted rows`", items.collect());
+}
+
+/// Lets an item beside UNNEST have the name of a column that is used. DataFusion would put both into one
+/// projection, so the item gets its name in an outer query.
+pub(in crate::resolve) fn unnest_apart(select: &mut Select) {
+    let has = |expr: &Expr, test: &dyn Fn(&Expr) -> bool| {
+        visit_expressions(expr, |part| {
+            if test(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })
+        .is_break()
+    };
+    let is_unnest = |part: &Expr| matches!(part, Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("unnest"));
+    let (unnested, plain): (Vec<_>, Vec<_>) =
+        select.projection.iter().filter_map(value_of).partition(|expr| has(expr, &is_unnest));
+    let is_grouped =
+        !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
+    if unnested.is_empty() || is_grouped || matches!(select.distinct, Some(Distinct::On(_))) {
+        return;
+    }
+    let hides = |item: &SelectItem| {
+        let SelectItem::ExprWithAlias { expr, alias } = item else { return false };
+        let is_named = |part: &Expr| match part {
+            Expr::Identifier(name) => name.value == alias.value,
+            Expr::CompoundIdentifier(names) => {
+                names.last().is_some_and(|name| name.value == alias.value)
+            }
+            _ => false,
+        };
+        !is_named(expr) && plain.contains(&expr) && plain.iter().any(|other| has(other, &is_named))
+    };
+    let names = select.projection.iter().map(name_of).collect::<Option<Vec<_>>>();
+    let Some(names) = names.filter(|_| select.projection.iter().any(hides)) else { return };
+    let mut items = Vec::new();
+    for (number, (item, alias)) in select.projection.iter_mut().zip(names).enumerate() {
+        let (Some(expr), inner) =
+            (value_of(item).cloned(), Ident::with_quote('`', format!("item {number}")))
+        else {
+            continue;
+        };
+        items.push(SelectItem::ExprWithAlias { expr: Expr::Identifier(inner.clone()), alias });
+        *item = SelectItem::ExprWithAlias { expr, alias: inner };
+    }
+    select_from_itself(select, "SELECT 1 FROM (SELECT 1) AS `unnested rows`", items);
+}
+
+/// Makes a SELECT the subquery of a template, which selects `items`.
+fn select_from_itself(select: &mut Select, template: &str, items: Vec<SelectItem>) {
+    let mut outer = snippet::query(template);
     if let SetExpr::Select(outer) = &mut *outer.body
         && let TableFactor::Derived { subquery, .. } = &mut outer.from[0].relation
         && let SetExpr::Select(inner) = &mut *subquery.body
     {
         std::mem::swap(select, inner);
-        outer.projection =
-            names.into_iter().map(|name| SelectItem::UnnamedExpr(Expr::Identifier(name))).collect();
+        outer.projection = items;
         std::mem::swap(select, outer);
     }
 }

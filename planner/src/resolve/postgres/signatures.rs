@@ -1,4 +1,4 @@
-//! Reads `signatures.txt`, and finds the line that a call means.
+//! Reads `pg_schema/signatures.txt`, and finds the line that a call means.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -14,6 +14,8 @@ pub(super) enum Parameter {
     Shared {
         is_array: bool,
     },
+    /// `V[]`: like `T[]`, for a vector.
+    Vector,
     Any,
     String,
     Output,
@@ -37,8 +39,7 @@ pub(super) struct Signature {
 
 static SIGNATURES: LazyLock<HashMap<&str, Vec<Signature>>> = LazyLock::new(|| {
     let mut all: HashMap<_, Vec<_>> = HashMap::new();
-    let lines = include_str!("signatures.txt").lines();
-    for line in lines.filter(|line| !["", "#"].contains(line) && !line.starts_with("# ")) {
+    for line in crate::pg_schema::signature_lines() {
         let (name, signature) = Signature::parse(line).expect("our own signatures are right");
         all.entry(name).or_default().push(signature);
     }
@@ -62,6 +63,7 @@ impl Parameter {
     fn parse(name: &str) -> Option<Self> {
         Some(match name {
             "T" | "T[]" => Self::Shared { is_array: name != "T" },
+            "V[]" => Self::Vector,
             "any" => Self::Any,
             "string" => Self::String,
             "output" => Self::Output,
@@ -121,12 +123,14 @@ impl Signature {
         let mut shared = Vec::new();
         for (parameter, kind) in pairs() {
             match (parameter, kind) {
-                (Parameter::Shared { is_array: true }, Kind::Array(element)) => {
-                    shared.push(&**element);
-                }
+                (Parameter::Shared { is_array: true }, Kind::Array(element))
+                | (
+                    Parameter::Shared { is_array: true } | Parameter::Vector,
+                    Kind::Vector { element, .. },
+                ) => shared.push(&**element),
                 (Parameter::Shared { is_array: true }, Kind::Untyped)
                     if arguments.iter().any(|kind| kind.element().is_some()) => {}
-                (Parameter::Shared { is_array: true }, _) => return None,
+                (Parameter::Shared { is_array: true } | Parameter::Vector, _) => return None,
                 (Parameter::Shared { .. }, kind) => shared.push(kind),
                 _ => {}
             }
@@ -166,7 +170,9 @@ impl Match {
     pub(super) fn wanted(&self, index: usize) -> Option<Kind> {
         match self.signature.parameter(index) {
             Parameter::Of(kind) => Some(kind.clone()),
-            Parameter::Shared { is_array: true } => Some(self.shared.clone().array()),
+            Parameter::Shared { is_array: true } | Parameter::Vector => {
+                Some(self.shared.clone().array())
+            }
             Parameter::Shared { .. } => Some(self.shared.clone()),
             _ => None,
         }

@@ -71,6 +71,7 @@ pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(crate) const LATE_ROWS_TABLE: &str = "table.exec.late-rows.table";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(crate) const SEARCH_PATH: &str = "search_path";
+pub(crate) const ROLE_SETTING: &str = "role";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
@@ -368,6 +369,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "",
         kind: Kind::OneOf(&["none", "sse-s3", "sse-kms", "aes256", "aws:kms"]),
         description: "encryption of checkpoints on S3; unset: AWS_SERVER_SIDE_ENCRYPTION",
+    },
+    Key {
+        name: ROLE_SETTING,
+        default: "none",
+        kind: Kind::String,
+        description: "role whose privileges the session has instead of its user's, as after SET ROLE",
     },
     Key {
         name: SEARCH_PATH,

@@ -10,6 +10,7 @@ mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::OnceLock;
 
 use arrow::datatypes::Field;
 use object_store::ObjectStore;
@@ -36,7 +37,7 @@ use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::planned::Planned;
+pub(crate) use self::planned::{Planned, RequestHost};
 pub(crate) use self::replanning::{ReplanInputs, Replanner};
 use self::settings::{
     default_parallelism, reset_default_parallelism, reset_restored, reset_script_state,
@@ -55,8 +56,13 @@ use crate::users::Users;
 
 /// The setting that names a job.
 pub(crate) const JOB_NAME: &str = "pipeline.name";
+/// The setting of SET ROLE.
+const ROLE: &str = "role";
 /// The setting that limits how long a statement may take.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
+
+/// Creates the host of a request.
+type Hosts = Box<dyn Fn(&ExecuteRequest) -> Arc<dyn RequestHost> + Send + Sync>;
 
 /// Plans scripts. The default parallelism is the number of available slots.
 pub(crate) struct ScriptPlanner {
@@ -74,6 +80,7 @@ pub(crate) struct ScriptPlanner {
     storage: Storage,
     /// The name under which this master opens checkpoint stores.
     writer: String,
+    pub(crate) hosts: OnceLock<Hosts>,
 }
 
 impl ScriptPlanner {
@@ -91,6 +98,7 @@ impl ScriptPlanner {
             members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
             writer: node.writer.clone(),
+            hosts: OnceLock::new(),
             planner,
             files,
         }
@@ -181,6 +189,20 @@ impl ScriptPlanner {
         FileInference::new(self.storage.clone(), inferred).with_choices(stored)
     }
 
+    /// Returns the planner for a request, and what its functions call.
+    fn for_request(
+        &self,
+        request: &ExecuteRequest,
+        accounts: &Accounts,
+        needs: &Needs,
+    ) -> (Planner, Option<Arc<dyn RequestHost>>) {
+        let planner = self.planner.with_accounts(accounts, needs);
+        match self.hosts.get().map(|create| create(request)) {
+            Some(host) => (planner.with_host(Arc::clone(&host) as _), Some(host)),
+            None => (planner, None),
+        }
+    }
+
     /// Infers the types of the parameters of a session's statement.
     pub(crate) async fn parameter_types(
         &self,
@@ -189,7 +211,8 @@ impl ScriptPlanner {
         let request = &*self.users.with_role(request, false).await?;
         let own = self.sessions.get(&request.session).unwrap_or_default();
         let session = self.seen_by(self.transaction_of(request).as_deref()).await?.session(&own);
-        let planner = self.planner.with_accounts(&self.accounts(request).await?, &Needs::default());
+        let (planner, _) =
+            self.for_request(request, &self.accounts(request).await?, &Needs::default());
         let script = script_of(request);
         let inference = FileInference::new(self.storage.clone(), InferredTables::default());
         let (runtime, stopped) = (Handle::current(), CancellationToken::new());
@@ -281,18 +304,17 @@ impl ScriptPlanner {
         session.settings.use_timeline(timeline_use(request));
         let own: BTreeMap<_, _> = changed(&session);
         let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
-        for (key, value) in restored() {
-            // A setting that this release no longer knows is ignored.
-            let _ = session.settings.set(key, value);
-        }
+        settings::restore(&mut session, restored());
         let (settings, slots) = (changed(&session), self.workers.total_slots().max(1));
         let is_implied = default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (accounts, needs) = (self.accounts(request).await?, Needs::default());
-        let (planner, script) = (self.planner.with_accounts(&accounts, &needs), script_of(request));
+        let ((planner, host), script) =
+            (self.for_request(request, &accounts, &needs), script_of(request));
         let user = User::of(&script.variables);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
-        let (mut session, mut steps) = planned.await?;
+        let explain = |stop| host.iter().fold(stop, |stop, host| host.explain(stop));
+        let (mut session, mut steps) = planned.await.map_err(explain)?;
         connect_moved_view(request, &session, &mut steps)?;
         connect_sink(request, &session, &mut steps)?;
         reset_script_state(&mut session);
@@ -325,6 +347,7 @@ impl ScriptPlanner {
             user,
             accounts,
             needs,
+            host,
             steps,
             timeouts,
             semantics,
@@ -401,7 +424,7 @@ fn script_name(steps: &[Step], session: &Session) -> Option<String> {
 /// Returns what is set in a session, except the settings that a restored job does not inherit.
 fn changed(session: &Session) -> BTreeMap<String, String> {
     let is_kept = |key: &str| {
-        ![JOB_NAME, STATEMENT_TIMEOUT].contains(&key) && !key.starts_with(SETTING_PREFIX)
+        ![JOB_NAME, STATEMENT_TIMEOUT, ROLE].contains(&key) && !key.starts_with(SETTING_PREFIX)
     };
     let changed = session.settings.changed().filter(|(key, _)| is_kept(key));
     changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()

@@ -1,5 +1,6 @@
 //! A planned script.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::Zone;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_planner::context::Session;
+use rainstorm_planner::pg_catalog::Host;
 use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::steps::{JobPlan, Step, TimedStep};
 use rainstorm_planner::transaction::TransactionLimits;
@@ -16,9 +18,16 @@ use rainstorm_planner::users::User;
 use rainstorm_planner::{Accounts, Needs};
 
 use super::{ReplanInputs, Seen, is_durable};
+use crate::events::Stop;
 use crate::session::catalog::Snapshot;
 use crate::session::state::SessionState;
 use crate::session::uncommitted::Uncommitted;
+
+/// The leader, as the functions of one request call it.
+pub(crate) trait RequestHost: Host + Any {
+    /// Returns the error of the call that has made a statement fail, or else that of the statement.
+    fn explain(&self, stop: Stop) -> Stop;
+}
 
 /// A planned script.
 pub(crate) struct Planned {
@@ -34,6 +43,8 @@ pub(crate) struct Planned {
     /// The users that it knows, and the privileges that it relies on.
     pub(crate) accounts: Accounts,
     pub(crate) needs: Needs,
+    /// What its functions call. A cached plan calls nothing.
+    pub(crate) host: Option<Arc<dyn RequestHost>>,
     /// The `statement-timeout` of each step.
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The semantics of each of its jobs.
@@ -96,6 +107,7 @@ impl Planned {
             user: self.user.clone(),
             accounts: self.accounts.clone(),
             needs: self.needs.clone(),
+            host: None,
             timeouts: vec![step.timeout],
             semantics: Vec::new(),
             keeps_old_results: false,

@@ -24,6 +24,7 @@ pub(super) fn reset_script_state(session: &mut Session) {
     session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
     session.settings.use_timeline(TimelineUse::None);
     session.settings.imply_parallelism(false);
+    session.client = rainstorm_planner::pg_catalog::Client::default();
 }
 
 /// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
@@ -35,6 +36,16 @@ pub(super) fn default_parallelism(session: &mut Session, slots: usize) -> Result
     }
     session.settings.imply_parallelism(is_implied);
     Ok(is_implied)
+}
+
+/// Applies the settings of a restored job. One that this release no longer knows is ignored.
+pub(super) fn restore<'a>(
+    session: &mut Session,
+    saved: impl Iterator<Item = (&'a String, &'a String)>,
+) {
+    for (key, value) in saved {
+        let _ = session.settings.set(key, value);
+    }
 }
 
 /// Resets the settings that belong to a restored job, and not to the session.

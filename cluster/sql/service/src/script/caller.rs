@@ -13,13 +13,13 @@ use super::Scripts;
 use super::reading::Reader;
 use super::sessions::Sessions;
 use super::transaction::Current;
-use super::transaction::locks::Owner;
 use super::transaction::state::Transaction;
 use crate::events::Stop;
 use crate::planning::Planned;
 use crate::quoting::Quoting;
 use crate::session::clients::Client;
 use crate::session::floors::Floor;
+use crate::session::locks::Owner;
 
 /// A session during one run of a script.
 pub(super) struct Caller {

@@ -15,10 +15,10 @@ use rainstorm_timeline::{Access, Definition};
 use super::Scripts;
 use super::transaction::Current;
 use super::transaction::alterations::Alterations;
-use super::transaction::locks::{Lock, Owner, TableId};
 use super::write::{check_stored, offload};
 use crate::events::{Events, Stop};
 use crate::planning::Planned;
+use crate::session::locks::{Lock, Owner, TableId};
 use crate::session::uncommitted::changed_tables;
 use crate::statements::Listing;
 
@@ -139,7 +139,7 @@ impl Scripts {
     }
 
     /// Returns a running job that writes the table with this URL.
-    fn running_writer(&self, url: &str) -> Option<String> {
+    pub(super) fn running_writer(&self, url: &str) -> Option<String> {
         let writes = |graph: &JobGraph| {
             graph.stages.iter().any(|stage| stage.sink.as_ref().and_then(managed_url) == Some(url))
         };
@@ -148,18 +148,28 @@ impl Scripts {
         Some(job.id.as_str().to_owned())
     }
 
-    /// Refuses a job that was planned before the table that it writes got a unique index.
+    /// Refuses a job that was planned before the table that it writes got a unique index or a constraint.
     pub(super) async fn check_no_unique_sink(&self, graph: &JobGraph) -> Result<(), Stop> {
         let sinks = graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
         for (sink, url) in sinks.filter_map(|sink| Some((sink, managed_url(sink)?))) {
             // A script that needs no catalog still runs if that cannot be read.
             let Ok(snapshot) = self.planner.catalog.snapshot().await else { break };
-            let mut tables = snapshot.catalog.tables().filter(|table| is_stored_at(table, url));
-            if let Some(index) = tables.find_map(|table| table.unique_indexes().next()) {
+            let tables: Vec<_> =
+                snapshot.catalog.tables().filter(|table| is_stored_at(table, url)).collect();
+            if let Some(index) = tables.iter().find_map(|table| table.unique_indexes().next()) {
                 let (table, index) = (&sink.table, &index.name);
                 let message = format!(
                     "a job cannot write table '{table}', which has the unique index '{index}'"
                 );
+                return Err(Error::Invalid(message).into());
+            }
+            if let Some(feature) = tables
+                .iter()
+                .filter(|table| table.name == sink.table)
+                .find_map(|table| table.enforced_feature())
+            {
+                let message =
+                    format!("a job cannot write table '{}', which has {feature}", sink.table);
                 return Err(Error::Invalid(message).into());
             }
         }

@@ -20,6 +20,7 @@
 //! - [`full_disk`]: removes rows although the disks are full
 //! - [`sessions`], [`caller`]: the sessions of clients, and that of one script
 //! - [`history`]: reads the past of relations
+//! - [`host`]: the effects of the functions of `pg_catalog`
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
@@ -34,11 +35,13 @@ mod copy;
 pub(crate) mod cursors;
 mod delivery;
 mod describe;
+mod detach;
 mod differences;
 mod flush;
 mod follow;
 mod full_disk;
 mod history;
+pub(crate) mod host;
 mod indexes;
 mod job;
 mod location;
@@ -77,10 +80,11 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
+use rainstorm_base::sync::lock;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::Zone;
 use rainstorm_core::{Epoch, JobId};
-use rainstorm_jobs::record::{Definitions, DesiredState, Submission};
+use rainstorm_jobs::record::Definitions;
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
@@ -91,7 +95,6 @@ use rainstorm_planner::users::USER;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted};
 use rainstorm_timeline::{Timeline, Timestamp};
-use tokio::sync::mpsc;
 
 use self::background::with_background;
 use self::caller::Caller;
@@ -110,8 +113,9 @@ use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
-use crate::quoting::Quoting;
+
 use crate::rescale::Rescaler;
+use crate::session::advisory::check_not_lost;
 use crate::statements::Statements;
 use crate::subscription::{Routers, Turns};
 
@@ -162,7 +166,10 @@ impl Scripts {
         events: Events,
     ) {
         let identity = request.variables.get(USER).cloned();
-        let ended = if let Some(control) = ImplicitControl::of(&request) {
+        let client = self.sessions.clients.of(&request);
+        let ended = if let Err(lost) = check_not_lost(&request, client.as_deref()) {
+            Err(lost)
+        } else if let Some(control) = ImplicitControl::of(&request) {
             self.control_implicit(control, &request, &events).boxed().await
         } else {
             match self.answer_repeated(&request, &events).boxed().await.transpose() {
@@ -175,8 +182,15 @@ impl Scripts {
                 Some(answered) => answered,
             }
         };
+        let changes = client
+            .as_ref()
+            .map(|client| std::mem::take(&mut *lock(&client.setting_changes)))
+            .unwrap_or_default();
+        let advisory_locks = client.and_then(|client| client.token_of_locks());
         let last = match ended {
-            Ok(Timestamp(timestamp)) => Event::Finished(Finished { timestamp }),
+            Ok(Timestamp(timestamp)) => {
+                Event::Finished(Finished { timestamp, changes, advisory_locks })
+            }
             Err(stop) => {
                 let Some(failed) = stop.into_failure() else { return };
                 self.planner.users.log.statement_failed(identity.as_deref(), &failed);
@@ -206,6 +220,9 @@ impl Scripts {
         let name = resumed.as_ref().map(|resumed| &*resumed.name);
         let planned = self.plan(&mut request, name, &mut current, events).await;
         let planned = planned.inspect_err(|_| current.fail())?;
+        if transaction::migration::lacks_transaction(&planned) {
+            return self.run_in_transaction(request, events).boxed().await;
+        }
         writes.may_replan =
             resumed.is_none() && matches!(planned.steps.first(), Some(Step::Write(_)));
         let session = Caller::new(&self, &request, &planned, current);
@@ -263,6 +280,7 @@ pub(crate) struct ScriptRun {
     pub(crate) name: String,
     session: Caller,
     writes: PlannedWrites,
+    host: Option<Arc<host::ScriptHost>>,
     /// The user under which its jobs are listed. Unlike the session's user, a resumed script keeps it.
     started_by: Option<String>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
@@ -338,6 +356,7 @@ impl ScriptRun {
             scripts,
             session,
             writes,
+            host: host::ScriptHost::of(planned),
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
             started_by: None,
@@ -372,57 +391,6 @@ impl ScriptRun {
     pub(crate) fn checkpoints(&self, number: usize) -> CheckpointStore {
         let store = Arc::clone(&self.scripts.node.files);
         CheckpointStore::new(store, self.directory(number), &self.scripts.node.writer)
-    }
-
-    /// Starts the script without its client. If it is named, later leaders resume it.
-    async fn detach(
-        self,
-        request: &ExecuteRequest,
-        steps: Vec<Step>,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        if let Some(id) = &self.submission {
-            let abandoned = self.abandoned.iter();
-            let abandoned = abandoned.map(|(number, checkpoint)| (*number, checkpoint.epoch));
-            let submission = Submission {
-                id: id.clone(),
-                desired_state: DesiredState::Running,
-                request: request.clone(),
-                abandoned_checkpoints: abandoned.collect(),
-            };
-            let records = self.scripts.node.job_records();
-            records.update(&self.name, |it| it.submission = Some(submission.clone())).await?;
-        }
-        let bounded = steps.iter().all(|step| !matches!(step, Step::Job(job) if !job.bounded));
-        let number = self.restored.keys().next_back().copied().unwrap_or(0);
-        let job_id = self.name.clone();
-        let started = JobStarted { job_id, bounded, ..self.job_started(number) };
-        let copies = steps.iter().filter(|step| step::takes_next_rows(step)).count();
-        let skipped = steps.iter().filter(|step| self.is_skipped(step)).count() - copies;
-        if skipped > 0 {
-            let plural = if skipped == 1 { "query is" } else { "queries are" };
-            let text = format!("{skipped} {plural} not run: a submitted script shows no rows");
-            send(events, Event::Warning(text)).await?;
-        }
-        for step in &steps {
-            if let Step::Warning { message } = step {
-                send(events, Event::Warning(message.clone())).await?;
-            }
-        }
-        let (scripts, name) = (Arc::clone(&self.scripts), self.name.clone());
-        let earlier = scripts.jobs.find_by_name(&name).map(|job| job.run());
-        let reports_contact = !self.is_resumed
-            && self.session.quoting == Quoting::Allowed
-            && self.begins_with_server(&steps);
-        // The events of a detached script are discarded.
-        let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
-        tokio::spawn(async move { while unread.recv().await.is_some() {} });
-        tokio::spawn(async move { self.conclude(self.steps(steps, &sink).await).await });
-        send(events, Event::JobStarted(started)).await?;
-        if reports_contact {
-            scripts.report_first_contact(&name, earlier, events).await?;
-        }
-        Ok(())
     }
 
     /// Runs the steps in order, with unbounded INSERTs in the background. Jobs are numbered from 1.
@@ -460,7 +428,7 @@ impl ScriptRun {
                 }
                 (_, step) => self.step(number, step, timeout, zone, events).boxed(),
             };
-            let step = self.warning_of_views(warnings, step, events).boxed();
+            let step = self.hosting(self.warning_of_views(warnings, step, events), events).boxed();
             with_background(&mut background, step).await?;
         }
         while background.try_next().await?.is_some() {}

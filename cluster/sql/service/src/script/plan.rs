@@ -17,9 +17,11 @@ use super::delivery::removed_views;
 use super::full_disk::deleted_by;
 use super::transaction::Current;
 use super::transaction::definitions::defines_in_transaction;
+use super::transaction::migration;
 use super::transaction::state::Transaction;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
+use crate::limits::Permit;
 use crate::planning::{JOB_NAME, Planned};
 use crate::statements::{LISTING_DELAY, Listing};
 
@@ -35,18 +37,14 @@ impl Scripts {
         transaction: &mut Current,
         events: &Events,
     ) -> Result<Planned, Stop> {
-        let users = &self.planner.users;
-        let user = if resumed.is_some() { None } else { users.sender_of(request).await? };
-        let admit = || self.statements.plannings.admit(user.as_ref());
-        let _permit = resumed.is_none().then(admit).transpose()?;
+        let (user, _permit) = self.admit_planning(request, resumed.is_some()).await?;
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
         let name = given.or_else(|| request.settings.get(JOB_NAME)).cloned();
         let rows_out = &AtomicU64::new(0);
         let (state, delay, user) =
             (JobState::Created, LISTING_DELAY, user.as_ref().map(User::name));
         let listing = || Listing { name: name.as_deref(), user, state, delay, rows_out };
-        let mut left: Option<Arc<Transaction>> = None;
-        let mut delivered = BTreeSet::new();
+        let (mut left, mut delivered) = (None::<Arc<Transaction>>, BTreeSet::new());
         loop {
             let id = left.clone().or_else(|| transaction.get()).map(|open| open.id.clone());
             let planning = Box::pin(self.plan_once(id.as_deref(), request, resumed));
@@ -56,6 +54,7 @@ impl Scripts {
                 self.statements.supervise(listing(), events, planning).await
             };
             if let Some(implicit) = transaction.implicit()
+                && !request.variables.contains_key(migration::OWN_VARIABLE)
                 && (request.detached || Box::pin(self.must_leave(&implicit, &planned)).await)
             {
                 request.variables.remove(IMPLICIT_VARIABLE);
@@ -73,12 +72,16 @@ impl Scripts {
                     continue;
                 }
             }
+            if migration::lacks_transaction(&planned) {
+                return Ok(planned);
+            }
             if let Some(wait) = self.sessions.removal_wait(request, &planned, transaction) {
                 let timeout = planned.timeouts.first().copied().flatten();
                 let wait = self.statements.with_timeout(timeout, Box::pin(wait));
                 Box::pin(self.statements.supervise(listing(), events, wait)).await?;
                 continue;
             }
+            self.check_no_job_writes(&planned)?;
             let removed = removed_views(&planned.steps);
             if resumed.is_none() && !removed.is_subset(&delivered) {
                 let wait = Box::pin(self.deliver_before_removal(&removed, events));
@@ -96,6 +99,20 @@ impl Scripts {
                 return Ok(planned);
             }
         }
+    }
+
+    /// Returns the user of a client's script, and counts it towards that user's limit.
+    async fn admit_planning(
+        &self,
+        request: &ExecuteRequest,
+        is_resumed: bool,
+    ) -> Result<(Option<User>, Option<Permit<'_>>), Stop> {
+        if is_resumed {
+            return Ok((None, None));
+        }
+        let user = self.planner.users.sender_of(request).await?;
+        let permit = self.statements.plannings.admit(user.as_ref())?;
+        Ok((user, Some(permit)))
     }
 
     /// Plans a script with the definitions of the transaction that has this id, unless its plan is cached.

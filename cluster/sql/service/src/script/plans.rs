@@ -8,8 +8,6 @@ use std::num::NonZero;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::events::Stop;
-use crate::sql_state;
 use lru::LruCache;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
@@ -28,8 +26,11 @@ use rainstorm_proto::client::ExecuteRequest;
 use super::Scripts;
 use super::basis::Basis;
 use super::views::warnings::Lineage;
+use crate::events::Stop;
 use crate::planning::Planned;
+use crate::session::clients::Protocol;
 use crate::session::state::SessionState;
+use crate::sql_state;
 
 /// How long an entry is used. A plan depends on the sizes of its tables, and on the number of slots.
 const LIFETIME: Duration = Duration::from_secs(30);
@@ -82,13 +83,21 @@ pub(crate) struct Asked<'a> {
     pub(crate) user: Option<&'a str>,
     /// The id of its implicit transaction.
     pub(crate) implicit: Option<&'a str>,
+    pub(crate) protocol: Protocol,
 }
 
 impl<'a> Asked<'a> {
     pub(super) fn of(request: &'a ExecuteRequest, statement: &'a StatementText) -> Self {
         let variable = |name| request.variables.get(name).map(String::as_str);
         let (user, implicit) = (variable(USER), variable(IMPLICIT_VARIABLE));
-        Self { statement, values: &[], session: &request.session, user, implicit }
+        Self {
+            statement,
+            values: &[],
+            session: &request.session,
+            user,
+            implicit,
+            protocol: Protocol::of(request),
+        }
     }
 
     /// Returns the id of its transaction.
@@ -102,7 +111,15 @@ impl<'a> Asked<'a> {
         let mut key = String::with_capacity(256);
         let session = if state.temporary == Catalog::default() { "" } else { self.session };
         let kind = if self.implicit.is_some() { "implicit" } else { "" };
-        key.extend([self.user.unwrap_or_default(), "\0", session, "\0", kind, "\0"]);
+        key.extend([
+            self.user.unwrap_or_default(),
+            "\0",
+            session,
+            "\0",
+            kind,
+            self.protocol.name(),
+            "\0",
+        ]);
         for (name, value) in state.settings.changed() {
             let modes = || value.split_once(',').map_or(value, |(_id, modes)| modes);
             let value = if name == SETTING { modes() } else { value };

@@ -12,18 +12,21 @@ use rainstorm_core::storage::{SystemRows, SystemScan, SystemTables};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::passwords::Passwords;
+use rainstorm_planner::pg_catalog;
 use rainstorm_planner::users::{User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::transaction::Transactions;
-use super::transaction::locks::LockWait;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send, with_state};
-use crate::session::clients::{ATTACH_VARIABLE, Activity, Client, Clients, Protocol, terminated};
+use crate::session::clients::{ATTACH_VARIABLE, Activity, Client, Clients, Protocol};
 use crate::session::floors::Floors;
+use crate::session::locks::ADVISORY;
+use crate::session::locks::LockWait;
 use crate::sql_state;
 use crate::users::{denied, logged_name};
 
@@ -60,7 +63,8 @@ impl Sessions {
         });
         let (clients, mut session_of) = (clients.collect::<Vec<_>>(), HashMap::new());
         for (client, activity) in &clients {
-            session_of.extend(activity.lock_owners.iter().map(|owner| (*owner, client.id)));
+            let owners = activity.lock_owners.iter().chain([&client.lock_owner]);
+            session_of.extend(owners.map(|owner| (*owner, client.id)));
         }
         let (mut waits, transactions) =
             (self.transactions.lock_waits(), self.transactions.open_owners());
@@ -77,21 +81,52 @@ impl Sessions {
         listed.filter(|session| !session.has_ended(now_ms)).collect()
     }
 
-    /// Ends a session for a user, and rolls its transactions back.
-    async fn terminate(&self, id: i64, user: Option<&User>) -> Result<(), Stop> {
+    /// Returns the rows of `pg_stat_activity` for a user.
+    pub(super) fn activities(&self, user: Option<&User>) -> Vec<pg_catalog::Activity> {
+        let activity = |session: ListedSession| pg_catalog::Activity {
+            id: session.client.id,
+            user: session.client.user.as_deref().map(|user| name_of(user).to_owned()),
+            state: if session.wait.is_some() { "active" } else { session.state() },
+            awaited: session.wait.as_ref().map(|wait| match wait.mode {
+                ADVISORY => "advisory",
+                "ROW" => "tuple",
+                _ => "relation",
+            }),
+            blocked_by: session.blocked_by,
+            statement: session.statement().unwrap_or_default(),
+            started_ms: session.client.started_ms,
+            statement_ms: session.activity.statement_ms,
+            changed_ms: session.activity.changed_ms,
+            application: session.activity.application,
+        };
+        self.list(user).into_iter().map(activity).collect()
+    }
+
+    /// Cancels the statements of a session for a user, or ends it and rolls its transactions back. Returns
+    /// whether there is such a session.
+    pub(super) async fn signal(
+        &self,
+        id: i64,
+        user: Option<&User>,
+        terminates: bool,
+    ) -> Result<bool, Stop> {
         let mut clients = self.clients.list();
         clients.retain(|client| i64::from(client.id) == id && !client.terminated.is_cancelled());
         if clients.is_empty() {
-            let message = format!("there is no session {id}; rainstorm.sessions lists them");
-            return Err(with_state(sql_state::UNDEFINED_OBJECT, message));
+            return Ok(false);
         }
+        let verb = if terminates { "terminate" } else { "cancel the statements of" };
         let client = clients.iter().find(|client| client.is_managed_by(user));
-        let client =
-            client.ok_or_else(|| denied("only admins can terminate another user's session"))?;
-        tracing::info!(user = logged_name(user), session = id, "a session is terminated");
-        client.terminated.cancel();
-        self.transactions.roll_back_all(client).await;
-        Ok(())
+        let client = client
+            .ok_or_else(|| denied(&format!("only admins can {verb} another user's session")))?;
+        if terminates {
+            tracing::info!(user = logged_name(user), session = id, "a session is terminated");
+            client.terminated.cancel();
+            self.transactions.roll_back_all(client).await;
+        } else {
+            client.cancel();
+        }
+        Ok(true)
     }
 }
 
@@ -104,17 +139,27 @@ impl Scripts {
         let client = self.sessions.clients.sender_of(&mut request);
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
         let receiver = Arc::new(Mutex::new(receiver));
+        let stopped =
+            if request.text.is_empty() { client.terminated.clone() } else { client.interruption() };
+
         // It is taken once the request has reported its outcome.
-        let mut termination = Some(client.terminated.clone());
-        tokio::spawn(self.until_terminated(client, request, events, Arc::downgrade(&receiver)));
+        let mut unreported = Some((stopped.clone(), Arc::clone(&client)));
+        tokio::spawn(self.until_stopped(
+            client,
+            stopped,
+            request,
+            events,
+            Arc::downgrade(&receiver),
+        ));
         let mut with_outcome = move |reply: Option<Reply>| {
             if let Some(Ok(ExecuteEvent { event: Some(Event::Finished(_) | Event::Failed(_)) })) =
                 reply
             {
-                termination = None;
+                unreported = None;
             }
             reply.or_else(|| {
-                let failed = termination.take()?.is_cancelled().then(terminated)?;
+                let (stopped, client) = unreported.take()?;
+                let failed = stopped.is_cancelled().then(|| client.interrupted())?;
                 Some(Ok(ExecuteEvent { event: Some(Event::Failed(failed)) }))
             })
         };
@@ -122,11 +167,12 @@ impl Scripts {
             .boxed()
     }
 
-    /// Runs a request. If its session is terminated, the request stops as if its client had disconnected,
+    /// Runs a request. If it is cancelled or its session is terminated, it stops as if its client had disconnected,
     /// so a commit is never interrupted.
-    async fn until_terminated(
+    async fn until_stopped(
         self: Arc<Self>,
         client: Arc<Client>,
+        stopped: CancellationToken,
         request: ExecuteRequest,
         events: Events,
         receiver: Weak<Mutex<mpsc::Receiver<Reply>>>,
@@ -143,13 +189,15 @@ impl Scripts {
         }
         let _running = (!request.text.is_empty()).then(|| client.begin_statement(&request.text));
         let mut script = Box::pin(Arc::clone(&self).execute(request, None, events));
-        if client.terminated.run_until_cancelled(&mut script).await.is_none() {
+        if stopped.run_until_cancelled(&mut script).await.is_none() {
             if let Some(receiver) = receiver.upgrade() {
                 lock(&receiver).close();
             }
             script.await;
             // The script may have begun a transaction meanwhile.
-            self.sessions.transactions.roll_back_all(&client).await;
+            if client.terminated.is_cancelled() {
+                self.sessions.transactions.roll_back_all(&client).await;
+            }
         }
     }
 }
@@ -161,7 +209,10 @@ impl ScriptRun {
             let message = "a submitted script cannot terminate a session; use `rainstorm sql`";
             return Err(Error::Invalid(message.to_owned()).into());
         }
-        self.scripts.sessions.terminate(id, self.session.user.as_ref()).await?;
+        if !self.scripts.sessions.signal(id, self.session.user.as_ref(), true).await? {
+            let message = format!("there is no session {id}; rainstorm.sessions lists them");
+            return Err(with_state(sql_state::UNDEFINED_OBJECT, message));
+        }
         send(events, Event::Message(format!("session {id} terminated"))).await
     }
 

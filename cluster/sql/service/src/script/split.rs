@@ -16,14 +16,18 @@ use crate::events::{Events, Stop};
 
 /// Returns the statements of such a script.
 pub(super) fn parts(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
-    let ExecuteRequest { text, session, detached, job_name, .. } = request;
-    if session.is_empty() || *detached || !job_name.is_empty() || !may_control(text) {
-        return None;
-    }
-    let statements = StatementText::split(text).ok().filter(|all| all.len() > 1)?;
+    may_control(&request.text).then_some(())?;
+    let statements = statements(request)?;
     (statements.iter().any(controls) && statements.iter().any(StatementText::defines)
         || statements.iter().any(adds_unique_index))
     .then_some(statements)
+}
+
+/// Returns the statements of a session's script, if it has several.
+pub(super) fn statements(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
+    let ExecuteRequest { text, session, detached, job_name, .. } = request;
+    (!session.is_empty() && !*detached && job_name.is_empty()).then_some(())?;
+    StatementText::split(text).ok().filter(|all| all.len() > 1)
 }
 
 /// Returns whether a text is worth tokenizing.

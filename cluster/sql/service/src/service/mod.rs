@@ -13,6 +13,7 @@
 //! - `error`: errors with their SQLSTATE
 
 mod attachment;
+mod client_state;
 pub(crate) mod dropped_rows;
 pub mod error;
 mod implicit;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rainstorm_base::sync::lock;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value};
 
 use super::error::{Result, StatementError};
@@ -10,7 +11,6 @@ use super::session::Session;
 use crate::events::Stop;
 use crate::script::plans::{Asked, Filling};
 use crate::script::repeat::Answer;
-use crate::session::clients::terminated;
 
 impl Session {
     /// Runs a small statement without a call, if this process leads and has its plan.
@@ -21,19 +21,30 @@ impl Session {
     ) -> Option<Result<Execution>> {
         let scripts = self.leaders.local().filter(|scripts| self.is_open_at(scripts))?;
         let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
-        let asked =
-            Asked { statement, values, session: &self.name, user, implicit: self.implicit_id() };
+        let asked = Asked {
+            statement,
+            values,
+            session: &self.name,
+            user,
+            implicit: self.implicit_id(),
+            protocol: self.protocol,
+        };
         let request = |statement: &StatementText| {
             Some(self.request_to_run(&statement.bind(values).ok()?.text))
         };
         let filling = Filling { request: &request, counts: !values.is_empty() };
         // It may wait for a lock, so it is listed and can be terminated.
         let client = scripts.sessions.clients.named(&self.client, user, self.protocol);
+        lock(&self.reported)
+            .advisory_locks
+            .as_ref()
+            .is_none_or(|token| client.has_locks(token))
+            .then_some(())?;
         let _running = client.begin_statement(statement.text());
         let floor = scripts.sessions.floors.named(&self.client);
         let answer = scripts.repeat(asked, floor, Some(Arc::clone(&client)), filling);
-        let answer = client.terminated.run_until_cancelled(answer).await;
-        match answer.unwrap_or_else(|| Err(Stop::Failed(terminated()))) {
+        let answer = client.interruption().run_until_cancelled_owned(answer).await;
+        match answer.unwrap_or_else(|| Err(Stop::Failed(client.interrupted()))) {
             Ok(answer) => answer.map(|answer| match answer {
                 Answer::Written(written) => Ok(Execution::of_write(written)),
                 Answer::Rows { rows, zone, warnings } => {

@@ -4,18 +4,21 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::Mutex;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
+use rainstorm_base::sync::lock;
 use rainstorm_core::time::{Zone, take_shown_zone};
 use rainstorm_core::{Error, row_kinds};
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress, Rows, RowsStarted};
 
+use super::client_state::Reported;
 use super::dropped_rows::dropped_row_notes;
 use super::error::{Result, StatementError};
 use super::leader::Leader;
@@ -78,6 +81,8 @@ pub struct Execution {
     messages: Vec<String>,
     /// The timestamp of its write, or 0.
     timestamp: u64,
+    /// Where its session keeps what it reports at its end.
+    pub(super) reported: Option<Arc<Mutex<Reported>>>,
 }
 
 /// The events of a statement. The lock only makes a stream of this process `Sync`.
@@ -196,6 +201,9 @@ impl Execution {
             Some(Event::RowsFinished(_)) => self.finish_rows().await?,
             Some(Event::Finished(finished)) => {
                 self.timestamp = finished.timestamp;
+                if let Some(reported) = &self.reported {
+                    lock(reported).add(finished);
+                }
                 self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
                 self.events = None;
             }

@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field};
+use futures::StreamExt as _;
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
+use rainstorm_base::sync::lock;
 use rainstorm_core::semantics::Dialect;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::pg_catalog::POSTGRES_PORT;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
 use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, Transaction};
@@ -25,6 +29,7 @@ use rainstorm_proto::session::{
 use sqlparser::keywords::Keyword;
 use tokio::runtime::Handle;
 
+use super::client_state::Reported;
 use super::error::{Result, StatementError};
 use super::leader::{Leader, Leaders};
 use super::login::login_of;
@@ -32,11 +37,11 @@ use super::rows::{Columns, Execution, schema_of};
 use super::statement_kinds::{has_keyword, is_control, may_be_unbounded, may_change_session};
 use crate::planning::JOB_NAME;
 use crate::script::Scripts;
-use crate::session::clients::{POSTGRES_VARIABLE, Protocol};
+use crate::session::advisory::LOCKS_VARIABLE;
+use crate::session::clients::Protocol;
 use crate::session::floors::CLIENT_VARIABLE;
 use crate::users::Identity;
 use crate::{job_names, sql_state};
-use futures::StreamExt as _;
 
 /// How long a statement waits for a leader.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -64,6 +69,9 @@ pub struct Session {
     opened_at: Option<Leader>,
     /// The id of its implicit transaction, and the request that keeps that open.
     pub(super) implicit: Option<(String, Execution)>,
+    /// What a PostgreSQL connection tells the planner about itself.
+    pub(super) variables: BTreeMap<String, String>,
+    pub(super) reported: Arc<Mutex<Reported>>,
 }
 
 impl Session {
@@ -78,6 +86,8 @@ impl Session {
             is_unsaved: false,
             opened_at: None,
             implicit: None,
+            variables: BTreeMap::new(),
+            reported: Arc::default(),
         }
     }
 
@@ -132,6 +142,8 @@ impl Session {
         let mut old = std::mem::replace(self, new);
         self.client = std::mem::take(&mut old.client);
         self.protocol = old.protocol;
+        self.variables = std::mem::take(&mut old.variables);
+        self.reported = Arc::clone(&old.reported);
         self.implicit = old.implicit.take();
         self.saved = saved;
     }
@@ -192,8 +204,10 @@ impl Session {
             .tokens()
             .nth(1)
             .is_some_and(|it| it.to_string().eq_ignore_ascii_case("token"));
-        if matches!(statement.keyword(0), Keyword::CREATE | Keyword::DROP | Keyword::ALTER)
-            && !is_token
+        if matches!(
+            statement.keyword(0),
+            Keyword::CREATE | Keyword::DROP | Keyword::ALTER | Keyword::DO
+        ) && !is_token
         {
             return Ok(None);
         }
@@ -248,6 +262,7 @@ impl Session {
                 Some(scripts) => start_here(scripts, leader.clone(), request, text),
                 None => start(leader.clone(), request, text).await?,
             };
+        execution.reported = Some(Arc::clone(&self.reported));
         if changes_session {
             let finished = execution.finish().await;
             let saved = self.save(&leader).await;
@@ -334,7 +349,12 @@ impl Session {
         let user = self.leaders.user.iter().flat_map(Identity::variables);
         let user = user.chain([(CLIENT_VARIABLE.to_owned(), self.client.clone())]);
         let is_postgres = self.protocol == Protocol::Postgres;
-        let user = user.chain(is_postgres.then(|| (POSTGRES_VARIABLE.to_owned(), String::new())));
+        let user = user.chain(is_postgres.then(|| (POSTGRES_PORT.to_owned(), String::new())));
+        let locks = lock(&self.reported)
+            .advisory_locks
+            .clone()
+            .map(|token| (LOCKS_VARIABLE.to_owned(), token));
+        let user = user.chain(self.variables.clone()).chain(locks);
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
         ExecuteRequest {
             text: text.to_owned(),

@@ -413,6 +413,8 @@ fn check_storable(
         && indexes.any(|index| index.unique.is_some() || !index.included.is_empty())
     {
         "an index with UNIQUE or INCLUDE"
+    } else if form != Form::Typed && tables.clone().any(|table| table.needs_declarations()) {
+        "a sequence, an enum, SET NOT NULL or an option of an identity"
     } else if form != Form::Typed && tables.clone().any(|table| has_new_source_options(table)) {
         "the option 'types' of a source, or an option of its table,"
     } else {

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::num::NonZero;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use lru::LruCache;
@@ -12,15 +13,17 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_core::hash::hash_bytes;
+use rainstorm_planner::pg_catalog::POSTGRES_PORT;
+use rainstorm_planner::pg_catalog::settings::{APPLICATION, VARIABLE_PREFIX};
 use rainstorm_planner::users::{USER, User};
+use rainstorm_proto::client::SettingChange;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use tokio_util::sync::CancellationToken;
 
 use super::floors::CLIENT_VARIABLE;
+use crate::session::advisory::SessionLocks;
 use crate::sql_state;
 
-/// The variable that is set in the requests of a PostgreSQL connection.
-pub(crate) const POSTGRES_VARIABLE: &str = "client of the PostgreSQL port";
 /// The variable of a request that has no statement, and stays open as long as its client is connected.
 pub(crate) const ATTACH_VARIABLE: &str = "attachment of the client";
 
@@ -34,15 +37,6 @@ pub(crate) fn session_id(client: &str) -> i32 {
     ((hash_bytes(client.as_bytes()) >> 33) as i32).max(1)
 }
 
-/// Returns the error of the statements of a terminated session.
-pub(crate) fn terminated() -> Failed {
-    Failed {
-        message: "the session has been terminated; connect again".to_owned(),
-        sql_state: sql_state::ADMIN_SHUTDOWN.to_owned(),
-        ..Failed::default()
-    }
-}
-
 /// How a client is connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
@@ -52,8 +46,8 @@ pub(crate) enum Protocol {
 }
 
 impl Protocol {
-    fn of(request: &ExecuteRequest) -> Self {
-        if request.variables.contains_key(POSTGRES_VARIABLE) {
+    pub(crate) fn of(request: &ExecuteRequest) -> Self {
+        if request.variables.contains_key(POSTGRES_PORT) {
             Self::Postgres
         } else if request.variables.contains_key(CLIENT_VARIABLE) {
             Self::Http
@@ -83,9 +77,24 @@ pub(crate) struct Client {
     pub(crate) protocol: Protocol,
     pub(crate) started_ms: TimestampMs,
     pub(crate) terminated: CancellationToken,
+    /// Stops the statements that are running now. It is a child of `terminated`.
+    interruption: Mutex<CancellationToken>,
     pub(crate) activity: Mutex<Activity>,
+    /// The id under which it holds `advisory_locks`.
+    pub(crate) lock_owner: u64,
+    pub(crate) advisory_locks: Mutex<Option<SessionLocks>>,
+    /// The calls of `set_config` by its running statement.
+    pub(crate) setting_changes: Mutex<Vec<SettingChange>>,
+    sequence_values: Mutex<SequenceValues>,
     clock: ClockRef,
     all: Weak<ClientsByName>,
+}
+
+/// The values that a client has last taken: from each sequence, by the URL of its file, and from any.
+#[derive(Debug, Default)]
+struct SequenceValues {
+    of_each: HashMap<String, i64>,
+    last: Option<i64>,
 }
 
 /// What a client is doing.
@@ -95,6 +104,10 @@ pub(crate) struct Activity {
     pub(crate) running: usize,
     /// The beginning of its last statement. It may have passwords.
     pub(crate) statement: String,
+    /// When that began.
+    pub(crate) statement_ms: TimestampMs,
+    /// Its `application_name`.
+    pub(crate) application: String,
     /// When a statement last began or ended.
     pub(crate) changed_ms: TimestampMs,
     /// The ids under which it holds locks and waits for them.
@@ -117,8 +130,42 @@ impl Client {
         let mut activity = lock(&self.activity);
         activity.running += 1;
         activity.changed_ms = self.clock.now_ms();
+        activity.statement_ms = activity.changed_ms;
         text[..text.floor_char_boundary(TEXT_BYTES_MAX)].clone_into(&mut activity.statement);
         RunningStatement(self)
+    }
+
+    /// Returns the token that stops a statement which begins now.
+    pub(crate) fn interruption(&self) -> CancellationToken {
+        lock(&self.interruption).clone()
+    }
+
+    /// Cancels its running statements.
+    pub(crate) fn cancel(&self) {
+        std::mem::replace(&mut *lock(&self.interruption), self.terminated.child_token()).cancel();
+    }
+
+    /// Returns the error of a statement that has been stopped by that token.
+    pub(crate) fn interrupted(&self) -> Failed {
+        let (state, message) = if self.terminated.is_cancelled() {
+            (sql_state::ADMIN_SHUTDOWN, "the session has been terminated; connect again")
+        } else {
+            (sql_state::QUERY_CANCELED, "the statement was cancelled by pg_cancel_backend")
+        };
+        Failed { message: message.to_owned(), sql_state: state.to_owned(), ..Failed::default() }
+    }
+
+    /// Notes a value of the sequence with this file. It `is_taken` unless it has only been set.
+    pub(crate) fn note_value(&self, url: &str, value: i64, is_taken: bool) {
+        let mut values = lock(&self.sequence_values);
+        values.of_each.insert(url.to_owned(), value);
+        values.last = is_taken.then_some(value).or(values.last);
+    }
+
+    /// Returns its last value of the sequence with this file, or of any.
+    pub(crate) fn last_value(&self, url: Option<&str>) -> Option<i64> {
+        let values = lock(&self.sequence_values);
+        url.map_or(values.last, |url| values.of_each.get(url).copied())
     }
 
     /// Returns whether a user may see and terminate it. `None` has the rights of an admin.
@@ -143,13 +190,14 @@ impl Drop for Client {
 pub(crate) struct Clients {
     all: Arc<ClientsByName>,
     retained: Mutex<LruCache<String, Arc<Client>>>,
+    count: AtomicU32,
     clock: ClockRef,
 }
 
 impl Clients {
     pub(crate) fn new(clock: &ClockRef) -> Self {
         let retained = Mutex::new(LruCache::sparse(RETAINED_MAX));
-        Self { all: Arc::default(), retained, clock: Arc::clone(clock) }
+        Self { all: Arc::default(), retained, count: AtomicU32::new(0), clock: Arc::clone(clock) }
     }
 
     /// Returns the client that has sent a request. A script without a session is a client of its own.
@@ -157,6 +205,9 @@ impl Clients {
         let (protocol, user) = (Protocol::of(request), request.variables.get(USER).cloned());
         if let Some(name) = name_of(request) {
             let client = self.named(name, user.as_deref(), protocol);
+            if let Some(name) = request.variables.get(&format!("{VARIABLE_PREFIX}{APPLICATION}")) {
+                lock(&client.activity).application.clone_from(name);
+            }
             if protocol == Protocol::CommandLine {
                 lock(&self.retained).put(name.to_owned(), Arc::clone(&client));
             }
@@ -175,15 +226,25 @@ impl Clients {
         if let Some(client) = all.get(name).and_then(Weak::upgrade) {
             return client;
         }
-        let now_ms = self.clock.now_ms();
+        let (now_ms, terminated) = (self.clock.now_ms(), CancellationToken::new());
+        let number = self.count.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let client = Arc::new(Client {
             name: name.to_owned(),
             id: session_id(name),
             user: user.map(str::to_owned),
             protocol,
             started_ms: now_ms,
-            terminated: CancellationToken::new(),
-            activity: Mutex::new(Activity { changed_ms: now_ms, ..Activity::default() }),
+            interruption: Mutex::new(terminated.child_token()),
+            terminated,
+            lock_owner: u64::from(number) << 32,
+            advisory_locks: Mutex::default(),
+            setting_changes: Mutex::default(),
+            sequence_values: Mutex::default(),
+            activity: Mutex::new(Activity {
+                changed_ms: now_ms,
+                statement_ms: now_ms,
+                ..Activity::default()
+            }),
             clock: Arc::clone(&self.clock),
             all: Arc::downgrade(&self.all),
         });

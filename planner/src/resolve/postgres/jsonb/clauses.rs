@@ -19,54 +19,59 @@ use crate::visit::change_expressions;
 
 impl Resolver<'_> {
     /// Translates the keys of ORDER BY or DISTINCT ON, in which a bare name is a selected column
-    /// first. Returns for each whether it is `jsonb`.
+    /// first. Returns for each the template of what it is sorted by, unless that is its value.
     fn translate_keys<'e>(
         &mut self,
         keys: impl Iterator<Item = &'e mut Expr>,
         selected: &Columns,
         scope: &Scope<'_>,
-    ) -> Vec<bool> {
-        let is_jsonb = |key: &mut Expr| {
+    ) -> Vec<Option<String>> {
+        let template = |key: &mut Expr| {
+            self.check_row_key(key, scope);
             let column = selected_column(key, selected).map(|(_, column)| column.kind.clone());
             let kind = self.translate(key, scope);
-            self.has_key(&column.unwrap_or(kind))
+            let kind = column.unwrap_or(kind);
+            self.has_key(&kind)
+                .then(|| format!("{}($0)", super::JSONB_KEY))
+                .or_else(|| self.enum_position(&kind))
         };
-        keys.map(is_jsonb).collect()
+        keys.map(template).collect()
     }
 
-    /// Translates and resolves ORDER BY. Returns for each key whether it is `jsonb`, which
+    /// Translates and resolves ORDER BY. Returns the templates of its keys, which
     /// [`order_by_keys`](Self::order_by_keys) takes after all other rewrites.
     pub(in crate::resolve) fn sort_keys(
         &mut self,
         order_by: &mut OrderBy,
         selected: &Columns,
         scope: &Scope<'_>,
-    ) -> Vec<bool> {
-        let are_jsonb = self.translate_keys(keys_of(order_by), selected, scope);
+    ) -> Vec<Option<String>> {
+        let templates = self.translate_keys(keys_of(order_by), selected, scope);
         self.names(order_by, scope);
-        are_jsonb
+        templates
     }
 
-    /// Replaces the `jsonb` values in ORDER BY with their keys. `select` is the query's body, if it
+    /// Replaces the `jsonb` values and the enums in ORDER BY with their keys. `select` is the query's body, if it
     /// is a SELECT.
     pub(in crate::resolve) fn order_by_keys(
+        &self,
         order_by: &mut OrderBy,
-        are_jsonb: &[bool],
+        templates: &[Option<String>],
         selected: &Columns,
         select: Option<&Select>,
     ) {
         // DISTINCT ON sorts the input, which lacks the selected names.
         let sorts_input = select.filter(|select| matches!(select.distinct, Some(Distinct::On(_))));
         let items = sorts_input.map_or(&[][..], |select| &select.projection[..]);
-        replace_with_keys(keys_of(order_by), are_jsonb, selected, items);
+        replace_with_keys(self, keys_of(order_by), templates, selected, items);
     }
 
     /// Translates and resolves DISTINCT ON.
     pub(in crate::resolve) fn distinct_on(&mut self, select: &mut Select, scope: &Scope<'_>) {
         let Some(Distinct::On(keys)) = &mut select.distinct else { return };
-        let are_jsonb = self.translate_keys(keys.iter_mut(), &scope.aliases, scope);
+        let templates = self.translate_keys(keys.iter_mut(), &scope.aliases, scope);
         self.names(keys, scope);
-        replace_with_keys(keys.iter_mut(), &are_jsonb, &scope.aliases, &select.projection);
+        replace_with_keys(self, keys.iter_mut(), &templates, &scope.aliases, &select.projection);
     }
 
     /// Translates and resolves GROUP BY, and adds the key of each `jsonb` value.
@@ -105,6 +110,7 @@ impl Resolver<'_> {
                 if self.has_key(&kind) {
                     to_key(key);
                 }
+                self.order_by_labels(&kind, [key]);
             }
             self.translate_all(&mut window.window_frame, scope);
         }
@@ -224,16 +230,18 @@ fn selected_column<'c>(key: &Expr, selected: &'c Columns) -> Option<(usize, &'c 
 
 /// Replaces the `jsonb` values with their keys. A selected column becomes its expression in `items`.
 fn replace_with_keys<'e>(
+    resolver: &Resolver<'_>,
     values: impl Iterator<Item = &'e mut Expr>,
-    are_jsonb: &[bool],
+    templates: &[Option<String>],
     selected: &Columns,
     items: &[SelectItem],
 ) {
-    for (value, _) in values.zip(are_jsonb).filter(|(_, is_jsonb)| **is_jsonb) {
+    for (value, template) in values.zip(templates) {
+        let Some(template) = template else { continue };
         if let Some((index, column)) = selected_column(value, selected) {
             *value = selected_value(index, column, items);
         }
-        to_key(value);
+        *value = resolver.filled(template, std::slice::from_ref(value));
     }
 }
 

@@ -64,7 +64,9 @@ impl Resolver<'_> {
 
     /// Translates an expression by which rows are sorted or partitioned.
     pub(super) fn sort_key(&mut self, key: &mut Expr, scope: &Scope<'_>) {
-        self.comparable([key], scope);
+        self.check_row_key(key, scope);
+        let kind = self.comparable([&mut *key], scope);
+        self.order_by_labels(&kind, [key]);
     }
 
     /// Translates `value IN (query)`.

@@ -46,6 +46,7 @@ pub(super) fn altered_tables(before: &Catalog, after: &Catalog) -> Vec<Arc<Defin
     let is_kept = |old: &TableDefinition, storage: &Arc<Definition>| {
         after.exact_table(&old.name).is_some_and(|new| {
             new.constraints == old.constraints
+                && new.attributes.declarations.columns == old.attributes.declarations.columns
                 && new.unique_indexes().eq(old.unique_indexes())
                 && storage_of(new).as_ref() == Some(storage)
         })

@@ -8,14 +8,15 @@
 //! - `table_locks`: LOCK TABLE, and the locks of TRUNCATE, DROP and jobs
 //! - `statement`: makes a statement with several writes atomic
 //! - `reading`: what the statements of a transaction see
+//! - `migration`: statements that change a definition together with rows
 //! - `state`: one transaction
-//! - `locks`: the locks that it holds until it ends
 
 pub(in crate::script) mod alterations;
 mod commit;
 pub(in crate::script) mod definitions;
 pub(crate) mod implicit;
-pub(in crate::script) mod locks;
+
+pub(in crate::script) mod migration;
 mod reading;
 pub(in crate::script) mod state;
 pub(in crate::script) mod statement;
@@ -32,11 +33,11 @@ use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::TransactionStep;
 use rainstorm_timeline::Timeline;
 
-use self::locks::{LockWait, Locks, Owner, OwnerId};
 use self::state::Transaction;
 use crate::events::{Stop, with_state};
 use crate::planning::Planned;
 use crate::session::clients::Client;
+use crate::session::locks::{LockWait, Locks, Owner, OwnerId};
 use crate::sql_state;
 
 /// The open transactions of a leader.
@@ -182,6 +183,7 @@ impl Transactions {
             let _turn = transaction.turn.lock().await;
             transaction.end();
         }
+        client.unlock(None);
     }
 
     /// Returns the owners of the locks of the open transactions.

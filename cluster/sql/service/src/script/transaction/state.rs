@@ -16,8 +16,8 @@ use rainstorm_timeline::{
 };
 use tokio::sync::watch;
 
-use super::locks::{LOCK_BYTES, Owner};
 use crate::events::{Stop, with_state};
+use crate::session::locks::{LOCK_BYTES, Owner};
 use crate::session::uncommitted::{Definitions, Uncommitted};
 use crate::sql_state;
 

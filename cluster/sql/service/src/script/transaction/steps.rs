@@ -29,6 +29,9 @@ impl ScriptRun {
                 self.begin_transaction(open).boxed().await.map(|()| "BEGIN")?
             }
             (TransactionStep::Rollback, None) => "ROLLBACK",
+            (TransactionStep::CopySequence(files), _) => {
+                return self.scripts.writes.sequences.copy(&files).boxed().await;
+            }
             (_, None) => return Err(lost()),
             (TransactionStep::NoteDefinition, Some(transaction)) => {
                 lock(&transaction.state).permanent += 1;
@@ -96,6 +99,8 @@ impl ScriptRun {
         Ok(match step {
             TransactionStep::Begin(_)
             | TransactionStep::NoteDefinition
+            | TransactionStep::Required
+            | TransactionStep::CopySequence(_)
             | TransactionStep::Lock(_)
             | TransactionStep::Truncate(_) => {
                 return Err(Error::Internal(format!("{step:?} has not been dispatched")).into());

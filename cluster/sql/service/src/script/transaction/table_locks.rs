@@ -11,12 +11,12 @@ use rainstorm_timeline::Definition;
 
 use super::Current;
 use super::definitions::{altered_tables, defines_in_transaction};
-use super::locks::{Lock, Owner, TableId};
 use super::state::Transaction;
 use crate::events::Stop;
 use crate::planning::Planned;
 use crate::script::ScriptRun;
 use crate::script::sessions::Sessions;
+use crate::session::locks::{Lock, Owner, TableId};
 
 impl ScriptRun {
     /// Runs LOCK TABLE.

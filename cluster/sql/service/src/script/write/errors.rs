@@ -76,3 +76,14 @@ fn row_text(rows: &RecordBatch, row: usize) -> String {
     });
     values.collect::<Vec<_>>().join(", ")
 }
+
+/// Says that a row has made ALTER TABLE fail, if the write was for such a statement.
+pub(super) fn of_alteration(mut stop: Stop, table: Option<&str>) -> Stop {
+    if let (Stop::Failed(failed), Some(table)) = (&mut stop, table)
+        && ["22", "23"].iter().any(|class| failed.sql_state.starts_with(class))
+    {
+        let reason = failed.message.trim_start_matches(&format!("insert into table '{table}': "));
+        failed.message = format!("cannot alter table '{table}', because of its rows: {reason}");
+    }
+    stop
+}

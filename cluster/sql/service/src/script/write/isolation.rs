@@ -10,6 +10,7 @@ use rainstorm_core::Result;
 use rainstorm_core::batch::columns::normalise;
 use rainstorm_core::hash::{hash_bytes, hash_columns};
 use rainstorm_planner::transaction::LockMode;
+use rainstorm_planner::write::Purpose;
 use rainstorm_planner::write::{ChangeQuery, OnLocked, WriteKind, WritePlan};
 use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::WrittenRows;
@@ -21,8 +22,8 @@ use super::queries::Rows;
 use super::unique::values_of;
 use super::writer::Writer;
 use crate::events::{Stop, with_state};
-use crate::script::transaction::locks::{Lock, TableId};
 use crate::script::transaction::state::{Transaction, check_size};
+use crate::session::locks::{Lock, TableId};
 use crate::sql_state;
 
 impl Writer {
@@ -41,6 +42,7 @@ impl Writer {
         let count: u64 = rows.removed.iter().chain(&rows.added).map(Part::rows).sum();
         self.transaction.as_ref().filter(|transaction| {
             transaction.is_implicit
+                && self.plan.purpose == Purpose::Statement
                 && !transaction.has_room(count as usize, rows.bytes, self.limits.bytes_max)
         })
     }
@@ -48,7 +50,11 @@ impl Writer {
     /// Returns the size at which the statement's transaction fails. An implicit one commits instead.
     pub(super) fn bytes_max(&self) -> usize {
         let is_implicit = self.transaction.as_ref().is_some_and(|open| open.is_implicit);
-        if is_implicit { usize::MAX } else { self.limits.bytes_max }
+        if is_implicit && self.plan.purpose == Purpose::Statement {
+            usize::MAX
+        } else {
+            self.limits.bytes_max
+        }
     }
 
     /// Returns a row with one of these changes that a transaction has locked. If all are free, the

@@ -11,7 +11,7 @@
 //! - `errors`: the violations of constraints
 //! - `locks`: the locks of single keys
 //! - `isolation`: waits for the locks of transactions, and finds conflicts
-//! - `sequences`: the values of identity columns
+//! - `sequences`: the values of sequences and of identity columns
 //! - `writer`: locks the table, and commits
 //! - `parts`: statements whose WITH clause changes rows
 //! - `by_key`: statements that name their rows by keys, or have them as values
@@ -40,7 +40,9 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::time::{Zone, with_shown_zone};
+use rainstorm_planner::indexed::{Arguments, Node};
 use rainstorm_planner::steps::Step;
+use rainstorm_planner::write::Purpose;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
@@ -53,6 +55,7 @@ use self::changes::Collected;
 pub(in crate::script) use self::errors::commit_failed;
 use self::locks::KeyLocks;
 use self::queries::job_rows;
+pub(in crate::script) use self::sequences::Position;
 use self::sequences::Sequences;
 pub(in crate::script) use self::unique::check_stored;
 use self::writer::{Outcome, Prepared, Writer, confirmation};
@@ -63,7 +66,6 @@ use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send, show};
 use crate::statements::Statements;
-use rainstorm_planner::indexed::{Arguments, Node};
 
 const COMMITTED_EARLY: &str = "this statement and those before it are committed separately, because \
     together they exceed 'transaction.size-limit' or the leader's memory";
@@ -74,7 +76,7 @@ pub(crate) struct Writes {
     statements: Arc<Statements>,
     sessions: Arc<Sessions>,
     key_locks: KeyLocks,
-    sequences: Arc<Sequences>,
+    pub(in crate::script) sequences: Arc<Sequences>,
 }
 
 impl Writes {
@@ -88,7 +90,7 @@ impl Writes {
             statements: Arc::clone(statements),
             sessions: Arc::clone(sessions),
             key_locks: KeyLocks::default(),
-            sequences: Arc::default(),
+            sequences: Arc::new(Sequences::new(&context.storage)),
         }
     }
 }
@@ -108,6 +110,7 @@ impl ScriptRun {
             return send(events, not_repeated(plan.kind.verb())).await;
         }
         let deleted = deleted_from(&plan);
+        let altered = (plan.purpose != Purpose::Statement).then(|| plan.table.name.clone());
         let apply = async {
             let _permit = self.scripts.statements.queries.admit(self.session.user.as_ref())?;
             if plan.has_parts() {
@@ -117,10 +120,15 @@ impl ScriptRun {
             let (writer, mut prepared) = self.waiting(timeout, events, prepare).await?;
             let outcome = std::mem::take(&mut prepared.outcome);
             // From here on, a timeout must not report a statement as failed that has been committed.
-            writer.commit(prepared).await?.inspect(|_| self.session.note_write());
+            if writer.plan.purpose != Purpose::Validation {
+                writer.commit(prepared).await?.inspect(|_| self.session.note_write());
+            }
             Ok::<_, Stop>((writer, outcome))
         };
-        let apply = async { self.scripts.with_remedy(&deleted, apply.await).await };
+        let apply = async {
+            let outcome = self.scripts.with_remedy(&deleted, apply.await).await;
+            outcome.map_err(|stop| errors::of_alteration(stop, altered.as_deref()))
+        };
         let (writer, Outcome { count, replaced, returned }) = match self.session.transaction() {
             Some(transaction) => {
                 let _turn = transaction.turn.lock().await;
@@ -143,6 +151,9 @@ impl ScriptRun {
         }));
         for warning in warnings {
             send(events, Event::Warning(warning)).await?;
+        }
+        if altered.is_some() {
+            return Ok(());
         }
         let mut progress = Progress { rows_out: count, ..writer.queries.progress() };
         if progress.job_id.is_empty() {

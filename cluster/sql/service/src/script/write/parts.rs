@@ -23,8 +23,8 @@ use super::queries::{HeldRows, Queries};
 use super::writer::{Guards, Outcome, Writer, lock_alone, offload};
 use crate::events::{Events, Stop};
 use crate::script::ScriptRun;
-use crate::script::transaction::locks::Lock;
 use crate::script::transaction::statement::Attempt;
+use crate::session::locks::Lock;
 
 /// How one run of all parts has ended.
 enum Ended {

@@ -26,9 +26,9 @@ use super::queries::{HeldRows, Queries, Rows};
 use super::sequences::Sequences;
 use crate::events::Stop;
 use crate::own_thread::on_own_thread;
-use crate::script::transaction::locks::{Lock, Owner};
 use crate::script::transaction::state::{Transaction, check_size};
 use crate::session::clients::Client;
+use crate::session::locks::{Lock, Owner};
 
 /// An INSERT of more rows locks its table instead of their keys.
 const LOCKED_KEYS_MAX: usize = 4096;
@@ -176,7 +176,7 @@ impl Writer {
         let (plan, mut changes) = (&*self.plan, Changes::new(&self.plan, &self.queries));
         while let Some(rows) = source.try_next().await? {
             let mut columns = rows.columns().to_vec();
-            Box::pin(self.sequences.fill(plan, &mut columns, &self.queries.context)).await?;
+            Box::pin(self.sequences.fill(plan, &mut columns, self.locks.client.as_deref())).await?;
             let rows = new_rows(plan, &columns)?;
             if plan.kind != WriteKind::Upsert {
                 changes.affect(&rows, None)?;

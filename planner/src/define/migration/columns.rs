@@ -1,0 +1,316 @@
+//! ALTER, RENAME and DROP of a column.
+
+use std::collections::BTreeMap;
+
+use arrow::datatypes::DataType;
+use rainstorm_catalog::syntax::{print::expression_sql, visit::change_expressions};
+use rainstorm_catalog::{Column, ColumnKind, Identity, SequenceOptions};
+use sqlparser::ast::{Expr, Ident};
+
+use super::{Migration, Origin};
+use crate::define::sequences;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::pg_schema::types::Type;
+use crate::resolve::parse_constraint;
+use crate::syntax::{Alteration, ColumnAction, SequenceClauses, TableOption};
+
+/// Gives a column another name in an expression. Returns whether the expression uses it.
+fn rename_in(expr: &mut Expr, from: &str, to: &Ident) -> bool {
+    let mut is_used = false;
+    change_expressions(expr, |part| {
+        let name = match part {
+            Expr::Identifier(name) => Some(name),
+            Expr::CompoundIdentifier(names) => names.first_mut(),
+            _ => None,
+        };
+        if let Some(name) = name.filter(|name| name.value == from) {
+            (*name, is_used) = (to.clone(), true);
+        }
+    });
+    is_used
+}
+
+fn uses(expr: &Expr, column: &str) -> bool {
+    rename_in(&mut expr.clone(), column, &Ident::new(""))
+}
+
+/// Returns whether the stored SQL of a CHECK uses a column.
+pub(in crate::define) fn check_uses(sql: &str, column: &str) -> bool {
+    parse_constraint(sql, false).is_ok_and(|check| uses(&check, column))
+}
+
+fn rename_key<T>(map: &mut BTreeMap<String, T>, from: &str, to: &str) {
+    if let Some(value) = map.remove(from) {
+        map.insert(to.to_owned(), value);
+    }
+}
+
+impl Migration<'_> {
+    fn invalid(&self, message: String) -> SqlError {
+        SqlError::at(SqlErrorCode::InvalidDefinition, self.span, message)
+    }
+
+    fn physical(&mut self, name: &str) -> Result<&mut Column, SqlError> {
+        let error = self.invalid(format!("column '{name}' is not stored"));
+        self.table
+            .columns
+            .iter_mut()
+            .find(|column| column.name == name && column.kind == ColumnKind::Physical)
+            .ok_or(error)
+    }
+
+    /// As in PostgreSQL, the indexes and constraints of the column go with it. The other dialects need CASCADE.
+    pub(super) fn drop_column(&mut self, name: &Ident, cascades: bool) -> Result<(), SqlErrors> {
+        let column = self.column(name)?;
+        if cascades || self.session.settings.is_postgres() {
+            if self.table.primary_key.contains(&column) {
+                self.drop_constraint(&self.table.key_name())?;
+            }
+            let table = &mut self.table;
+            table.attributes.indexes.retain(|index| {
+                !index.columns.contains(&column) && !index.included.contains(&column)
+            });
+            table.constraints.checks.retain(|_, sql| !check_uses(sql, &column));
+            table.constraints.identities.remove(&column);
+        }
+        self.origins.remove(&column);
+        self.redefine(&Alteration::DropColumns(vec![name.clone()]))
+    }
+
+    pub(super) fn rename_column(&mut self, name: &Ident, new: &Ident) -> Result<(), SqlErrors> {
+        let (from, to) = (self.column(name)?, new.value.as_str());
+        if let Some(known) = self.column(new).ok().filter(|known| *known != from || from == to) {
+            let message = format!("table '{}' already has a column '{known}'", self.table.name);
+            return Err(SqlError::at(SqlErrorCode::ColumnExists, new.span, message).into());
+        }
+        self.needs_rewrite("renaming a column")?;
+        let (table, quoted) = (&mut self.table, Ident::with_quote('`', to));
+        let declarations = &mut table.attributes.declarations;
+        let indexed = table
+            .attributes
+            .indexes
+            .iter_mut()
+            .flat_map(|index| index.columns.iter_mut().chain(&mut index.included));
+        let keys = declarations.foreign_keys.iter_mut().flat_map(|key| &mut key.columns);
+        let names =
+            indexed.chain(keys).chain(&mut table.primary_key).chain(&mut table.partitioned_by);
+        let names = names
+            .chain(table.watermark.iter_mut().map(|(time, _)| time))
+            .chain(table.columns.iter_mut().map(|column| &mut column.name));
+        names.filter(|name| **name == from).for_each(|name| to.clone_into(name));
+        let computed = table.columns.iter_mut().filter_map(|column| match &mut column.kind {
+            ColumnKind::Computed(expr) => Some(expr),
+            _ => None,
+        });
+        for expr in computed.chain(table.watermark.iter_mut().map(|(_, expr)| expr)) {
+            let mut renamed = Expr::clone(expr);
+            rename_in(&mut renamed, &from, &quoted);
+            *expr = renamed.into();
+        }
+        for sql in table.constraints.checks.values_mut() {
+            let mut check = parse_constraint(sql, false)?;
+            if rename_in(&mut check, &from, &quoted) {
+                *sql = expression_sql(&check);
+            }
+        }
+        for sql in declarations.checks.values_mut() {
+            let mut check = parse_constraint(sql, true)?;
+            if rename_in(&mut check, &from, &Ident::with_quote('"', to)) {
+                *sql = check.to_string();
+            }
+        }
+        rename_key(&mut table.constraints.defaults, &from, to);
+        rename_key(&mut table.constraints.identities, &from, to);
+        rename_key(&mut declarations.columns, &from, to);
+        rename_key(&mut self.origins, &from, to);
+        Ok(())
+    }
+
+    pub(super) fn alter_column(
+        &mut self,
+        name: &Ident,
+        action: &ColumnAction,
+    ) -> Result<(), SqlErrors> {
+        let column = self.column(name)?;
+        self.check_writable("ALTER COLUMN")?;
+        self.physical(&column)?;
+        let is_serial = self.table.sequence_of(&column).map(|sequence| sequence.is_serial);
+        let for_column = |option: &TableOption| option.for_column(&name.value, &column);
+        match action {
+            ColumnAction::SetDefault(_) if is_serial == Some(false) => Err(self
+                .invalid(format!("column '{column}' is an identity"))
+                .with_help("use DROP IDENTITY")
+                .into()),
+            ColumnAction::SetDefault(default) => {
+                self.keep_filling(&column)?;
+                self.table.constraints.identities.remove(&column);
+                self.table.set_default(&column, None);
+                self.constrain(default.iter().map(for_column).collect())
+            }
+            ColumnAction::Require(true) => {
+                let is_nullable = self.physical(&column)?.nullable;
+                if is_nullable
+                    && !self.table.declaration(&column).is_some_and(|declared| declared.is_required)
+                {
+                    self.require(&column);
+                }
+                Ok(())
+            }
+            ColumnAction::Require(false) => Ok(self.allow_null(&column, is_serial == Some(false))?),
+            ColumnAction::SetType { data_type, declared, written, using } => self.set_type(
+                &column,
+                (data_type, declared),
+                written.as_ref().map(for_column),
+                using.as_ref(),
+            ),
+            ColumnAction::AddIdentity(options) => {
+                if is_serial.is_some()
+                    || self
+                        .table
+                        .columns
+                        .iter()
+                        .any(|own| own.name == column && !self.table.requires(own))
+                {
+                    return Err(self
+                        .invalid(format!(
+                            "column '{column}' must be NOT NULL, and have no identity or default"
+                        ))
+                        .into());
+                }
+                self.constrain(options.iter().map(for_column).collect())
+            }
+            ColumnAction::DropIdentity { if_exists: true } if is_serial != Some(false) => Ok(()),
+            _ if is_serial != Some(false) => {
+                Err(self.invalid(format!("column '{column}' is not an identity")).into())
+            }
+            ColumnAction::DropIdentity { .. } => {
+                self.table.constraints.identities.remove(&column);
+                Ok(())
+            }
+            ColumnAction::SetIdentity(identity, clauses) => {
+                Ok(self.set_identity(&column, *identity, clauses)?)
+            }
+        }
+    }
+
+    /// Makes a column that this statement has added keep its present default for the existing rows.
+    fn keep_filling(&mut self, column: &str) -> Result<(), SqlErrors> {
+        if matches!(self.origins.get(column), Some(Origin::Added)) {
+            let default = crate::resolve::default_of(
+                self.definer.context(self.session),
+                &self.table,
+                column,
+            )?;
+            let value = default.unwrap_or_else(|| Expr::value(sqlparser::ast::Value::Null));
+            self.origins.insert(column.to_owned(), Origin::Using(Box::new(value)));
+            self.needs_rewrite("changing the default of a column that the same statement adds")?;
+        }
+        Ok(())
+    }
+
+    fn allow_null(&mut self, column: &String, is_identity: bool) -> Result<(), SqlError> {
+        if is_identity
+            || self.table.primary_key.contains(column)
+            || self.table.added_key().contains(column)
+        {
+            return Err(self.invalid(format!(
+                "column '{column}' is an identity, or belongs to the primary key"
+            )));
+        }
+        self.physical(column)?.nullable = true;
+        self.table.declare(column, |declared| declared.is_required = false);
+        Ok(())
+    }
+
+    fn set_identity(
+        &mut self,
+        column: &str,
+        identity: Option<Identity>,
+        clauses: &SequenceClauses,
+    ) -> Result<(), SqlError> {
+        let Some(mut sequence) = self.table.sequence_of(column) else { return Ok(()) };
+        sequences::configure(&mut sequence, clauses, false, self.span)?;
+        self.table.declare(column, |declared| declared.sequence = Some(sequence));
+        self.table
+            .constraints
+            .identities
+            .extend(identity.map(|identity| (column.to_owned(), identity)));
+        Ok(())
+    }
+
+    fn set_type(
+        &mut self,
+        name: &str,
+        (data_type, declared): (&DataType, &str),
+        written: Option<TableOption>,
+        using: Option<&Expr>,
+    ) -> Result<(), SqlErrors> {
+        if self.table.expressions().any(|expr| uses(expr, name)) {
+            return Err(self
+                .invalid(format!("a computed column or the watermark uses column '{name}'"))
+                .into());
+        }
+        let (old, old_enum) =
+            (self.physical(name)?.clone(), self.table.enum_type_of(name).map(str::to_owned));
+        let new =
+            Column { data_type: data_type.clone(), declared: declared.to_owned(), ..old.clone() };
+        *self.physical(name)? = new.clone();
+        self.table.declare(name, |own| (own.type_name, own.enum_type) = (None, None));
+        // The default is converted for the new type.
+        let as_written = self
+            .table
+            .declaration(name)
+            .and_then(|own| own.default.clone())
+            .filter(|_| self.session.settings.is_postgres());
+        let default = as_written.or_else(|| self.table.constraints.defaults.get(name).cloned());
+        let default = default.map(|sql| TableOption::default_of(name, &sql, self.span, self.span));
+        self.constrain(written.into_iter().chain(default).collect())?;
+        if self.table.constraints.identities.contains_key(name) {
+            let bits = SequenceOptions::bits_of(data_type).ok_or_else(|| {
+                self.invalid(format!("identity column '{name}' must be an integer"))
+            })?;
+            self.set_identity(
+                name,
+                None,
+                &SequenceClauses { bits: Some(bits), ..SequenceClauses::default() },
+            )?;
+        }
+        let keeps_labels =
+            self.table.enum_type_of(name).is_none_or(|own| old_enum.as_deref() == Some(own));
+        let loses_order = old_enum.is_some() && self.table.enum_type_of(name).is_none();
+        if keeps_values(&old, &new)
+            && keeps_labels
+            && !loses_order
+            && using.is_none_or(|using| is_plain_cast(using, &new))
+        {
+            return Ok(());
+        }
+        if let Some(using) = using {
+            self.origins.insert(name.to_owned(), Origin::Using(Box::new(using.clone())));
+        }
+        Ok(self.needs_rewrite(&format!("this change of the type of column '{name}'"))?)
+    }
+}
+
+/// Returns whether each stored value of a column is one of its new type too, with the same meaning.
+fn keeps_values(old: &Column, new: &Column) -> bool {
+    let length = |column: &Column| Type::of_stored(&column.declared, &column.data_type).length();
+    let is_plain_string =
+        |column: &Column| column.data_type == DataType::Utf8View && !column.is_logical();
+    let is_wider = length(new).is_none_or(|new| length(old).is_some_and(|old| old <= new));
+    old.declared == new.declared || (is_plain_string(old) && is_plain_string(new) && is_wider)
+}
+
+/// Returns whether an expression is a column, or its cast to its new type.
+fn is_plain_cast(expr: &Expr, column: &Column) -> bool {
+    match expr {
+        Expr::Identifier(name) => name.value == column.name,
+        Expr::Nested(inner) => is_plain_cast(inner, column),
+        Expr::Cast { expr, data_type, .. } => {
+            Type::parse(&data_type.to_string())
+                == Some(Type::of_stored(&column.declared, &column.data_type))
+                && is_plain_cast(expr, column)
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds the sequences of identity columns, which are not objects of the catalog.
+
+use std::sync::Arc;
+
+use rainstorm_catalog::{
+    Catalog, Change, Namespace, Relation, Sequence, TableDefinition, TableKind, full_name,
+    short_name,
+};
+use sqlparser::ast::{Ident, ObjectNamePart, SetExpr, TableAlias, TableFactor};
+
+use super::ScriptPlanner;
+use crate::parse::snippet;
+use crate::resolve::sequence_name;
+use crate::syntax::{ParsedStatement, Statement};
+use crate::types::text_sql;
+
+impl ScriptPlanner<'_> {
+    /// Finds the table and the column of the identity whose sequence has a name.
+    pub(super) fn identity_with_sequence(
+        &self,
+        name: &Ident,
+    ) -> Option<(Arc<TableDefinition>, String)> {
+        let (schema, short) = self.session.catalog.split(&name.value);
+        let tables =
+            [&self.session.temporary, &self.session.catalog].into_iter().flat_map(Catalog::tables);
+        tables
+            .filter(|table| table.temporary || self.session.catalog.split(&table.name).0 == schema)
+            .find_map(|table| {
+                let has_name = |column: &&String| {
+                    table
+                        .sequence_of(column)
+                        .is_some_and(|own| own.name.eq_ignore_ascii_case(short))
+                };
+                table
+                    .constraints
+                    .identities
+                    .keys()
+                    .find(has_name)
+                    .map(|column| (Arc::clone(table), column.clone()))
+            })
+    }
+
+    /// Numbers the names of the key and of the sequences of each new or moved table, if others have them.
+    pub(super) fn name_parts_apart(&mut self, before: &Catalog) {
+        for (namespace, name, change) in self.session.catalog.changes_since(before) {
+            let catalog = &self.session.catalog;
+            let is_table = |table: &&Arc<TableDefinition>| {
+                namespace == Namespace::Relation
+                    && change != Change::Dropped
+                    && table.kind == TableKind::Plain
+            };
+            let Some(old) = catalog.exact_table(&name).filter(is_table) else { continue };
+            let known =
+                before.exact_table(&name).map(|earlier| part_names(earlier)).unwrap_or_default();
+            let other_name = |wanted: String| {
+                (!known.contains(&wanted) && is_taken(catalog, old, &wanted)).then_some(())?;
+                (1..=u32::MAX)
+                    .map(|number| format!("{wanted}{number}"))
+                    .find(|name| !is_taken(catalog, old, name))
+            };
+            let mut table = TableDefinition::clone(old);
+            if !old.primary_key.is_empty()
+                && let Some(name) = other_name(old.key_name())
+            {
+                table.attributes.declarations.key_name = Some(name);
+            }
+            for column in old.constraints.identities.keys() {
+                if let Some(own) = old.sequence_of(column)
+                    && let Some(name) = other_name(own.name.clone())
+                {
+                    table.declare(column, |declared| {
+                        declared.sequence = Some(Sequence { name, ..own });
+                    });
+                }
+            }
+            if table != **old {
+                self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+            }
+        }
+    }
+
+    /// Returns what a query means whose first table is such a sequence.
+    pub(super) fn reading_identity(&self, parsed: &ParsedStatement) -> Option<ParsedStatement> {
+        let Statement::Query(query) = &parsed.statement else { return None };
+        let TableFactor::Table { name, alias, args: None, .. } =
+            &query.body.as_select()?.from.first()?.relation
+        else {
+            return None;
+        };
+        let [ObjectNamePart::Identifier(name)] = &name.0[..] else { return None };
+        let found = Ident::new(self.search_path().find(&name.value));
+        (query.with.is_none() && self.session.relation(&found.value).is_none()).then_some(())?;
+        self.identity_with_sequence(&found)?;
+        let sequence = text_sql(&sequence_name(&self.session.catalog, &found.value));
+        let state = format!(
+            "SELECT pg_sequence_position({sequence}) AS last_value, CAST(0 AS BIGINT) AS log_cnt, \
+     pg_sequence_last_value({sequence}) IS NOT NULL AS is_called"
+        );
+        let name = Ident::with_quote('`', self.session.catalog.split(&found.value).1);
+        let alias = alias.clone().or(Some(TableAlias {
+            explicit: true,
+            name,
+            columns: Vec::new(),
+            at: None,
+        }));
+        let mut query = query.clone();
+        if let SetExpr::Select(select) = &mut *query.body {
+            select.from[0].relation = TableFactor::Derived {
+                lateral: false,
+                subquery: snippet::query(&state),
+                alias,
+                sample: None,
+            };
+        }
+        Some(ParsedStatement { statement: Statement::Query(query), ..parsed.clone() })
+    }
+}
+
+/// Returns the names of a table's key and of the sequences of its identities.
+fn part_names(table: &TableDefinition) -> Vec<String> {
+    let sequences =
+        table.constraints.identities.keys().filter_map(|column| table.sequence_of(column));
+    sequences
+        .map(|own| own.name)
+        .chain((!table.primary_key.is_empty()).then(|| table.key_name()))
+        .collect()
+}
+
+/// Returns whether a relation in the schema of a table has a name, or a part of another table there.
+fn is_taken(catalog: &Catalog, table: &TableDefinition, name: &str) -> bool {
+    let schema = catalog.split(&table.name).0;
+    let has_it = |other: &Arc<TableDefinition>| {
+        let declarations = &other.attributes.declarations;
+        let may_have_it = name.starts_with(short_name(&other.name))
+            || declarations.key_name.is_some()
+            || declarations
+                .columns
+                .values()
+                .any(|column| column.sequence.as_ref().is_some_and(|own| own.name == name));
+        may_have_it
+            && other.name != table.name
+            && catalog.split(&other.name).0 == schema
+            && part_names(other).iter().any(|own| own == name)
+    };
+    catalog.exact_relation(&full_name(schema, name)).is_some() || catalog.tables().any(has_it)
+}
