@@ -211,7 +211,11 @@ def test_sequelize_migrates(workspace):
     assert_changed(workspace)
     assert workspace.report(*blog, "alter", "describe") == description
     assert workspace.report(*blog, "write", "read") == REPORT
-    assert workspace.report(*blog, "findOrCreate") == ["sql found", "new created"]
+    if workspace.is_rainstorm():
+        # It needs a function in PL/pgSQL.
+        assert "SequelizeDatabaseError" in workspace.run(*blog, "findOrCreate", status=1)
+    else:
+        assert workspace.report(*blog, "findOrCreate") == ["sql found", "new created"]
 
 
 def test_typeorm_migrates(workspace):
@@ -388,6 +392,14 @@ def test_duckdb_attaches_the_database(workspace):
         sql("CREATE TABLE titles AS SELECT id, title FROM posts")
         assert workspace.sql("SELECT title FROM titles ORDER BY 1") == [("First",), ("Third",)]
         sql("DROP TABLE titles")
-        sql("UPDATE notes SET body = 'changed' WHERE id = 2")
-        sql("DELETE FROM notes WHERE id = 3")
+        for change in [
+            "UPDATE notes SET body = 'changed' WHERE id = 2",
+            "DELETE FROM notes WHERE id = 3",
+        ]:
+            if workspace.is_rainstorm():
+                with pytest.raises(duckdb.Error, match="ctid"):
+                    sql(change)
+                sql(f"CALL postgres_execute('blog', $${change}$$)")
+            else:
+                sql(change)
     assert workspace.sql("SELECT id, body FROM notes ORDER BY 1") == [(1, "one"), (2, "changed")]

@@ -87,6 +87,9 @@ class Workspace:
             result = connection.execute(text.encode())
             return result.fetchall() if result.description else []
 
+    def is_rainstorm(self) -> bool:
+        return "Rainstorm" in self.sql("SELECT version()")[0][0]
+
     def columns(self, table: str) -> list[str]:
         rows = self.sql(
             "SELECT column_name FROM information_schema.columns "
