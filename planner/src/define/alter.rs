@@ -34,7 +34,7 @@ impl Definer<'_> {
         span: Span,
     ) -> Result<Arc<TableDefinition>, SqlErrors> {
         let altered = Arc::new(self.redefined(session, table, alteration, span)?);
-        check_reads_log(&altered, table, span)?;
+
         let mut defaults = table.constraints.defaults.clone();
         defaults.retain(|name, _| altered.columns.iter().any(|column| column.name == *name));
         if (altered.enforced_feature(), altered.constraints.defaults.clone())
@@ -119,7 +119,9 @@ impl Definer<'_> {
         }
         let mut own = self.session_for(session, table);
         own.temporary.put_relation(Relation::Table(Arc::new(base)));
-        self.define_table(self.context(&own), &create)
+        let altered = self.define_table(self.context(&own), &create)?;
+        check_reads_log(&altered, table, span)?;
+        Ok(altered)
     }
 }
 
