@@ -42,7 +42,7 @@ async function read() {
     const { title, full_name, price, status, views } = post;
     console.log("> post", title, full_name, price, status, views, tags.join());
   }
-  const english = await knex("posts").whereJsonSupersetOf("meta", { lang: "en" }).first();
+  const english = await knex("posts").whereJsonPath("meta", "$.lang", "=", "en").first();
   console.log("> english", english.title);
   await knex.schema.createMaterializedView("author_totals", (view) => {
     const joined = knex("authors").join("posts", "author_id", "authors.id").groupBy("full_name");

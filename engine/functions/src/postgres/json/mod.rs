@@ -4,6 +4,7 @@
 //! builds a key.
 
 mod order;
+mod path;
 mod tree;
 
 use std::sync::Arc;
@@ -38,6 +39,19 @@ fn reading() -> Vec<Arc<ScalarUDF>> {
                 member(value, step?).or_else(|| element(value, step?.parse().ok()?))
             });
             Ok(found.map(str::to_owned))
+        }),
+        strict("postgres_jsonb_query", &[Text, Text], |row| {
+            let values = path::select(valid(row.text(0))?, row.text(1))?.into_iter();
+            Ok(Some(values.map(|value| Some(value.to_owned())).collect::<Vec<_>>()))
+        }),
+        strict("postgres_jsonb_query_first", &[Text, Text], |row| {
+            Ok(path::select(valid(row.text(0))?, row.text(1))?
+                .into_iter()
+                .next()
+                .map(str::to_owned))
+        }),
+        strict("postgres_jsonb_query_exists", &[Text, Text], |row| {
+            Ok(Some(!path::select(valid(row.text(0))?, row.text(1))?.is_empty()))
         }),
         strict("postgres_json_text", &[Text], |row| Ok(as_text(valid(row.text(0))?))),
         strict("postgres_json_scalar", &[Text, Text], |row| match type_name(valid(row.text(0))?) {
