@@ -57,6 +57,7 @@ impl Definer<'_> {
         let mut after = session.clone();
         layer(&mut after, table.temporary).put_relation(Relation::Table(Arc::clone(table)));
         self.check_views([session, &after], &[&table.name], span)?;
+        self.check_names_in_views([session, &after], &table.name, span)?;
         *session = after;
         Ok(())
     }

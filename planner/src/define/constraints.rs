@@ -1,6 +1,7 @@
 //! Gives a table its constraints and its defaults. Only a table without a connector can have them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use arrow::datatypes::Schema;
 use rainstorm_catalog::TableDefinition;
@@ -12,8 +13,9 @@ use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::expression::{expression_sql, expression_type};
 use crate::query::{bind_check, check_default, is_writable};
-use crate::resolve::{resolve_check, resolve_default};
+use crate::resolve::{parse_constraint, resolve_check, resolve_default};
 use crate::syntax::{CreateTable, TableOption};
+use crate::visit::visit_expressions;
 
 const NO_CONNECTOR: &str = "only a table without a connector and a path";
 
@@ -81,7 +83,7 @@ impl Definer<'_> {
             table.constraints.checks.clear();
         }
         for option in &create.options {
-            let Some(wanted) = option.check_name(&table.name) else { continue };
+            let Some(mut wanted) = option.check_name(&table.name) else { continue };
             if !is_writable(table) {
                 let error = unsupported(option.key_span, "CHECK is not supported on this table");
                 return Err(error.with_help(format!("{NO_CONNECTOR} checks its rows")).into());
@@ -93,6 +95,12 @@ impl Definer<'_> {
                 bind_check(context, table, &sql).map_err(|errors| placed(errors, option))?;
             }
             let is_postgres = self.checked && context.is_postgres();
+            if is_postgres
+                && !option.is_named_check()
+                && let Some(column) = only_column(&sql)
+            {
+                wanted = format!("{}_{column}_check", rainstorm_catalog::short_name(&table.name));
+            }
             let name = declarations::constraint_name(
                 table,
                 &wanted,
@@ -201,4 +209,16 @@ fn set_identities(table: &mut TableDefinition, create: &CreateTable) -> Result<(
 fn placed(errors: SqlErrors, constraint: &TableOption) -> SqlErrors {
     let place = |error| SqlError { line: 0, ..error }.or_at(constraint.value_span);
     SqlErrors(errors.0.into_iter().map(place).collect())
+}
+
+/// Returns the column of a resolved condition that uses exactly one. PostgreSQL names a CHECK after it.
+fn only_column(condition: &str) -> Option<String> {
+    let mut names = BTreeSet::new();
+    let _ = visit_expressions(&parse_constraint(condition, false).ok()?, |expr| {
+        if let Expr::Identifier(name) = expr {
+            names.insert(name.value.clone());
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    names.pop_first().filter(|_| names.is_empty())
 }

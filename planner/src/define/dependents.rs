@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use rainstorm_catalog::{
     Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
     ViewDefinition, possible_dependents,
@@ -11,9 +13,11 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
+use crate::bind::bind_view;
 use crate::context::Session;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::syntax::{Drop, ObjectKind};
+use crate::walk::parts_of;
 use crate::{privileges, query};
 
 /// An object that a view may use, by its exact name.
@@ -89,6 +93,37 @@ impl Definer<'_> {
                         error.with_help("drop the view, and create it again after the change")
                     );
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a change of a table's columns after which a name in a plain view would mean another column.
+    pub(crate) fn check_names_in_views(
+        &self,
+        [before, after]: [&Session; 2],
+        table: &str,
+        span: Span,
+    ) -> Result<(), SqlError> {
+        let _others = privileges::unrestricted();
+        let names = possible_dependents(&layers(after), table);
+        for (name, layer) in
+            names.into_iter().flat_map(|name| layers(after).map(|layer| (name, layer)))
+        {
+            let Some(Relation::View(view)) = layer.exact_relation(name) else { continue };
+            let columns = |session| {
+                bind_view(self.context(session), view).and_then(|plan| linking_columns(&plan))
+            };
+            if let (Ok(earlier), Ok(later)) = (columns(before), columns(after))
+                && earlier != later
+            {
+                let message = format!(
+                    "this change would break view '{name}': a subquery or a join would use other columns"
+                );
+                let error = SqlError::at(SqlErrorCode::HasDependents, span, message);
+                return Err(
+                    error.with_help("name the tables of its columns, or drop the view first")
+                );
             }
         }
         Ok(())
@@ -180,4 +215,21 @@ fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
 
 fn layers(session: &Session) -> [&Catalog; 2] {
     [&session.temporary, &session.catalog]
+}
+
+/// Returns the outer columns of a plan's subqueries, and the columns in the conditions of its joins.
+fn linking_columns(plan: &LogicalPlan) -> datafusion::error::Result<Vec<String>> {
+    let mut names = Vec::new();
+    plan.apply_with_subqueries(|node| {
+        for part in node.expressions().iter().flat_map(parts_of) {
+            if let (Expr::OuterReferenceColumn(_, column), _)
+            | (Expr::Column(column), LogicalPlan::Join(_)) = (part, node)
+            {
+                names.push(column.flat_name());
+            }
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    names.sort_unstable();
+    Ok(names)
 }

@@ -65,7 +65,8 @@ pub(super) fn view_query(query: &str, columns: &[&str]) -> String {
         return query.to_owned();
     }
     let names: Vec<_> = columns.iter().map(|name| quote(name)).collect();
-    format!("SELECT * FROM ({query}) AS q ({})", names.join(", "))
+    // A `*` in the query may have gained columns since.
+    format!("SELECT {0} FROM ({query}) AS q ({0})", names.join(", "))
 }
 
 /// Returns the names that PostgreSQL gives the columns of a SELECT, if it spells them all.
@@ -101,6 +102,9 @@ fn normalize(part: &mut Expr) {
         Expr::Identifier(name) => *name = folded(name),
         Expr::CompoundIdentifier(names) if let Some(name) = names.last() => {
             *part = Expr::Identifier(folded(name));
+        }
+        Expr::Value(literal) if let Value::HexStringLiteral(digits) = &literal.value => {
+            *part = Expr::Identifier(Ident::new(format!("'\\x{digits}'::bytea")));
         }
         Expr::Function(call) => {
             let name = call.name.to_string().to_lowercase();
@@ -292,6 +296,9 @@ mod tests {
     fn a_view_keeps_the_names_of_its_columns() {
         let query = "SELECT A, t.b FROM t";
         assert_eq!(view_query(query, &["a", "b"]), query);
-        assert_eq!(view_query(query, &["b", "a"]), format!("SELECT * FROM ({query}) AS q (b, a)"));
+        assert_eq!(
+            view_query(query, &["b", "a"]),
+            format!("SELECT b, a FROM ({query}) AS q (b, a)")
+        );
     }
 }

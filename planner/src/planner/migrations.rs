@@ -58,6 +58,7 @@ impl ScriptPlanner<'_> {
         let (before, definer, span) = (self.session.clone(), self.definer(true), name.span);
         let mut migration = Migration::new(&definer, &before, old, span);
         actions.iter().try_for_each(|action| migration.apply(action))?;
+        self.check_added_again(old, &migration, span)?;
         let fills = !migration.filled_columns().is_empty();
         // An UPDATE would leave a table that only gains rows mutable.
         let only_gains_rows = old.constraints.is_append_only || !old.is_mutable();
@@ -87,6 +88,23 @@ impl ScriptPlanner<'_> {
         self.warn_after_alteration(old, &migration.table);
         migration.warnings.into_iter().for_each(|message| self.push(Step::Warning { message }));
         Ok(())
+    }
+
+    /// Refuses to drop a column that a plain view reads, although the statement adds another of its name.
+    fn check_added_again(
+        &self,
+        old: &TableDefinition,
+        migration: &Migration<'_>,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        let mut without = old.clone();
+        without
+            .columns
+            .retain(|column| !matches!(migration.origins.get(&column.name), Some(Origin::Added)));
+        if without.columns.len() == old.columns.len() {
+            return Ok(());
+        }
+        self.definer(true).replace_table(&mut self.session.clone(), &Arc::new(without), span)
     }
 
     /// Returns the materialized views and sinks that read a table.
