@@ -58,7 +58,55 @@ impl OptimizerRule for PushDownFilters {
         let (plan, held) = without_held_conditions(plan);
         let (plan, mut random) = Nondeterministic::taken_off(plan);
         random.above.extend(held);
-        self.rule.rewrite(plan, config)?.map_data(|plan| random.put_back(plan))
+        let pushed = if self.version >= SemanticsVersion::V4 && can_fail_on_keys(&plan) {
+            // The rule copies a condition on a key to the other side, unless that key has an alias.
+            let hidden = with_left_keys(plan, |key| key.alias("key"));
+            self.rule
+                .rewrite(hidden, config)?
+                .update_data(|plan| with_left_keys(plan, Expr::unalias))
+        } else {
+            self.rule.rewrite(plan, config)?
+        };
+        pushed.map_data(|plan| random.put_back(plan))
+    }
+}
+
+/// Returns whether a join, or the filter above it, has a condition that uses a key and can fail. On the other
+/// side, that condition would see values that the query never gives it.
+fn can_fail_on_keys(plan: &LogicalPlan) -> bool {
+    let (below, predicate) = match plan {
+        LogicalPlan::Filter(filter) => (&*filter.input, Some(&filter.predicate)),
+        other => (other, None),
+    };
+    let LogicalPlan::Join(join) = below else { return false };
+    let keys: Vec<_> = join
+        .on
+        .iter()
+        .flat_map(|(left, right)| [left, right])
+        .filter_map(Expr::try_as_col)
+        .collect();
+    predicate.into_iter().chain(&join.filter).flat_map(split_conjunction).any(|condition| {
+        condition.column_refs().iter().any(|column| keys.contains(column))
+            && join
+                .left
+                .schema()
+                .join(join.right.schema())
+                .is_ok_and(|both| can_fail(condition, &both))
+    })
+}
+
+/// Changes the left keys of a join, which may be below filters.
+fn with_left_keys(plan: LogicalPlan, change: fn(Expr) -> Expr) -> LogicalPlan {
+    match plan {
+        LogicalPlan::Join(mut join) => {
+            join.on = join.on.into_iter().map(|(left, right)| (change(left), right)).collect();
+            LogicalPlan::Join(join)
+        }
+        LogicalPlan::Filter(mut filter) => {
+            filter.input = Arc::new(with_left_keys(Arc::unwrap_or_clone(filter.input), change));
+            LogicalPlan::Filter(filter)
+        }
+        other => other,
     }
 }
 
