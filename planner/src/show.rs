@@ -130,7 +130,11 @@ pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<Record
 pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
     let defaults = default_clauses(table);
     let extras = |column: &Column| match &column.kind {
-        ColumnKind::Physical => defaults.get(&column.name).cloned().unwrap_or_default(),
+        ColumnKind::Physical => defaults
+            .get(&column.name)
+            .cloned()
+            .or_else(|| table.coverage_of(&column.name))
+            .unwrap_or_default(),
         ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };

@@ -43,7 +43,8 @@ const OF_CLUSTER: [(&str, &str); 14] = [
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
     ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,
          refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING,
-         settings MAP<STRING, STRING>, build_rows_read BIGINT, build_rows_expected BIGINT"),
+         settings MAP<STRING, STRING>, build_rows_read BIGINT, build_rows_expected BIGINT, \
+         error_count BIGINT"),
     ("rainstorm.view_indexes", "relation STRING, columns ARRAY<STRING>, stored_bytes BIGINT, views ARRAY<STRING>"),
     ("rainstorm.pipelines", "name STRING, kind STRING, state STRING, error STRING, last_error STRING,
          last_error_at TIMESTAMP(3), warnings ARRAY<ROW(ts TIMESTAMP(3), message STRING)>,

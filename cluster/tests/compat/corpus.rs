@@ -155,6 +155,7 @@ items! {
     iceberg_catalogs_sinks_and_followers_continue: "0.3.0-iceberg/iceberg",
     iceberg_sinks_with_recorded_field_ids_continue: "0.4.0-iceberg/iceberg",
     sequences_enums_and_migrated_tables_are_kept: "0.4.0-migrations/migrations",
+    errors_recursions_and_late_aggregates_continue: "0.4.0-views/resilient_views",
     typed_views_drafts_and_sinks_continue: "0.4.0-objects/pipeline",
     definitions_on_the_timeline_and_stored_errors_are_kept: "0.4.0-objects/objects",
     cursors_of_a_stopped_job_and_versions_of_a_view_continue: "0.4.0-objects/cursors",

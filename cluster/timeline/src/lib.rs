@@ -51,6 +51,7 @@ mod succession;
 mod tests;
 mod timeline;
 mod versioned;
+mod view_errors;
 mod views;
 mod write;
 mod written;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::connector::view_errors::{self, ErrorCounts};
 use rainstorm_relation::Snapshot;
 
 use crate::follow::Follower;
@@ -26,6 +27,9 @@ pub struct HeldView {
     pub checkpoint: Checkpoint,
     /// The view's rows at the checkpoint.
     pub rows: Snapshot,
+    /// The numbers of its errors at the checkpoint.
+    #[doc(hidden)]
+    pub errors: ErrorCounts,
     /// They keep the later changes of its inputs.
     _inputs: Vec<Follower>,
 }
@@ -49,9 +53,10 @@ impl Timeline {
                 Some(current.stored.predecessor_at(at).map_or(&current.handle.url, |it| &it.url))
             });
             let urls: Vec<_> = urls.cloned().collect();
+            let errors = state.error_counts(&handle.url);
             let position = Position { changed: at, is_eager: true, is_exact: false };
             let inputs = urls.iter().filter_map(|url| Follower::at(self, shared, url, position));
-            Some(HeldView { checkpoint, rows, _inputs: inputs.collect() })
+            Some(HeldView { checkpoint, rows, errors, _inputs: inputs.collect() })
         });
         Ok(held.filter(|_| handle.broken.borrow().is_none()))
     }
@@ -68,23 +73,30 @@ impl Timeline {
 
     /// Returns the entries of [`succeed`](Self::succeed).
     pub(crate) fn succession(&self, predecessor: &str, successor: &str) -> Vec<(String, Entry)> {
-        let (earlier, identity, history) = {
-            let state = &self.shared().state;
-            let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
-            let Some((old, new)) = owned(predecessor).zip(owned(successor)) else {
-                return Vec::new();
-            };
-            if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
-                return Vec::new();
-            }
-            (needed_predecessors(state, old), old.stored.identity(), old.stored.history)
+        let uses_version_4 = self.uses_version_4();
+        let state = &self.shared().state;
+        // The errors of a view are replaced together with the view.
+        let [predecessor, successor] = &[predecessor, successor]
+            .map(|url| view_errors::view_url(url).unwrap_or_else(|| url.to_owned()));
+        let owned = |url| state.relations.get(url).filter(|it| it.stored.has_owner());
+        let Some((old, new)) = owned(predecessor).zip(owned(successor)) else {
+            return Vec::new();
         };
-        let identity = self.uses_version_4().then_some(identity);
-        let succeed = Entry::Succeed { predecessor: predecessor.to_owned(), earlier, identity };
-        let mut entries =
-            vec![(predecessor.to_owned(), Entry::End), (successor.to_owned(), succeed)];
-        let history = history.map(|it| Entry::History { length_ms: it.length_ms });
-        entries.extend(history.map(|entry| (successor.to_owned(), entry)));
+        if !new.stored.predecessors.is_empty() || state.successor(predecessor).is_some() {
+            return Vec::new();
+        }
+        let mut entries = Vec::new();
+        if let Some((old, new)) = state.errors_of(predecessor).zip(view_errors::url_for(successor))
+            && uses_version_4
+        {
+            entries.extend(
+                [predecessor, successor]
+                    .into_iter()
+                    .flat_map(|view| state.entries_to_define_errors(view)),
+            );
+            entries.extend(replacement(state, old, &new, uses_version_4));
+        }
+        entries.extend(replacement(state, old, successor, uses_version_4));
         entries
     }
 
@@ -107,6 +119,9 @@ impl Timeline {
 
     /// Returns whether a relation has been replaced, and a view, a job, a subscriber or a history still needs it.
     pub fn is_still_read(&self, url: &str) -> bool {
+        if view_errors::url_for(url).is_some_and(|errors| self.is_still_read(&errors)) {
+            return true;
+        }
         let state = &self.shared().state;
         let both = state.relations.get(url).zip(state.successor(url).and(state.current(url)));
         let Some((old, new)) = both else { return false };
@@ -155,4 +170,21 @@ fn needed_predecessors(state: &State, relation: &Relation) -> Vec<Predecessor> {
             || inputs.iter().any(|input| input.relation.url() == predecessor.url)
     };
     relation.stored.predecessors.iter().filter(is_needed).cloned().collect()
+}
+
+/// Returns the entries that end a relation and name its successor.
+fn replacement(
+    state: &State,
+    old: &Relation,
+    successor: &str,
+    uses_version_4: bool,
+) -> Vec<(String, Entry)> {
+    let predecessor = old.handle.url.clone();
+    let mut entries = vec![(predecessor.clone(), Entry::End)];
+    let identity = uses_version_4.then(|| old.stored.identity());
+    let succeed =
+        Entry::Succeed { predecessor, earlier: needed_predecessors(state, old), identity };
+    let history = old.stored.history.map(|history| Entry::History { length_ms: history.length_ms });
+    entries.extend([succeed].into_iter().chain(history).map(|entry| (successor.to_owned(), entry)));
+    entries
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::select_all;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
-use rainstorm_relation::Part;
+use rainstorm_relation::{ErrorChanges, Part};
 use tokio::sync::{mpsc, watch};
 
 use crate::files::{Alone, dropped};
@@ -131,26 +131,42 @@ impl ViewJob {
         &self,
         commit: F,
     ) -> impl Future<Output = Result<()>> + Send + use<F> {
+        self.commit_with_errors(async { Ok((commit.await?, ErrorChanges::default())) })
+    }
+
+    /// Like [`commit_when`](Self::commit_when), with the changes of the view's errors.
+    #[doc(hidden)]
+    pub fn commit_with_errors<F: Future<Output = Result<(ViewCommit, ErrorChanges)>> + Send>(
+        &self,
+        commit: F,
+    ) -> impl Future<Output = Result<()>> + Send + use<F> {
         let (attachment, takes_each_refresh) =
             (Arc::clone(&self.attachment), self.takes_each_refresh);
         async move {
-            let ViewCommit { tick, number, manifest, parts, is_restless } = commit.await?;
+            let (ViewCommit { tick, number, manifest, parts, is_restless }, errors) =
+                commit.await?;
             let (timeline, url) = (Arc::clone(&attachment.timeline), attachment.url.clone());
             let current = timeline.shared().jobs.get(&attachment.id).map(|(number, _)| *number);
             if current != Some(attachment.number) {
                 return Err(dropped(&url));
             }
             let mut entries =
-                vec![Entry::Checkpoint { tick, number, manifest, parts, is_restless }];
+                Vec::from_iter(timeline.shared().state.errors_entry(&url, tick, number, errors));
+            entries.push((
+                url.clone(),
+                Entry::Checkpoint { tick, number, manifest, parts, is_restless },
+            ));
             if timeline.uses_version_4() {
                 let state = &timeline.shared().state;
                 let stored = &state.relations.get(&url).ok_or_else(|| dropped(&url))?.stored;
                 let switch = tick.filter(|tick| *tick > stored.since() && state.is_switching(&url));
-                entries.extend(switch.map(|at| Entry::Switch { at }));
+                let switches = entries
+                    .iter()
+                    .filter_map(|(url, _)| Some((url.clone(), Entry::Switch { at: switch? })));
+                entries.extend(switches.collect::<Vec<_>>());
                 let is_news = takes_each_refresh && !stored.takes_each_refresh;
-                entries.extend(is_news.then_some(Entry::EachRefresh));
+                entries.extend(is_news.then_some((url, Entry::EachRefresh)));
             }
-            let entries = entries.into_iter().map(|entry| (url.clone(), entry)).collect();
             timeline.commit(entries, attachment).await.map(drop)
         }
     }

@@ -48,3 +48,6 @@ pub use self::snapshot::{RowSource, Snapshot, StatementRows};
 pub use self::stored::{Difference, Files, StoredTable};
 pub use self::ticked::{check_shares, into_shares, split_on_timeline};
 pub use self::writer::PartWriter;
+
+#[doc(hidden)]
+pub use self::sink::ErrorChanges;

@@ -35,3 +35,5 @@ pub use self::objects::{
     Mention, Namespace, ObjectKind, Privilege, TABLE_OPTIONS, Unreadable, in_syntax,
     possible_dependents,
 };
+
+pub use self::definition::errors::relation_sql;

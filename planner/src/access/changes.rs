@@ -128,7 +128,9 @@ pub(crate) fn record_owners(
     let creates = match statement {
         Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => true,
         Statement::Table(it) => matches!(**it, TableCommand::CreateAs { .. }),
-        Statement::Materialized(it) => matches!(**it, ViewCommand::Create(..)),
+        Statement::Materialized(it) => {
+            matches!(**it, ViewCommand::Create(..) | ViewCommand::CreateOnError(..))
+        }
         Statement::Catalog(_) => return,
         _ => false,
     };

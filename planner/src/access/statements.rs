@@ -251,7 +251,7 @@ impl Rights<'_> {
 
     fn check_view_command(self, command: &ViewCommand) -> Checked {
         match command {
-            ViewCommand::Create(view, _) => {
+            ViewCommand::Create(view, _) | ViewCommand::CreateOnError(view, ..) => {
                 self.check_creator().and_then(|()| check_tables(&*view.query))
             }
             ViewCommand::Alter(view, _) => self.check_owns(&view.name),

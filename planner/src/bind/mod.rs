@@ -390,6 +390,7 @@ impl ContextProvider for Binder<'_> {
         relation.map_or(Ok(()), privileges::check_read).map_err(fail)?;
         match relation.map(Relation::kind) {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
+            Some(RelationKind::Table(table)) if table.errors_of().is_some() => self.errors(table),
             Some(RelationKind::Table(table)) => {
                 let logs = followed(table).filter(|_| self.follows);
                 let source = self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))?;

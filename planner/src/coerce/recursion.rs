@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 use crate::visit::Rewrite as _;
 
 /// Returns whether a scan reads the previous rows of a recursive query.
-fn is_work_table(scan: &TableScan) -> bool {
+pub(crate) fn is_work_table(scan: &TableScan) -> bool {
     source_as_provider(&scan.source).is_ok_and(|table| table.is::<CteWorkTable>())
 }
 

@@ -3,12 +3,13 @@
 use std::borrow::Cow;
 
 use rainstorm_catalog::{PUBLIC, full_name};
+use rainstorm_core::connector::view_errors;
 use sqlparser::ast::Ident;
 
 use super::Session;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use crate::parse::names::{Place, Qualified, each_name, qualified_text};
-use crate::syntax::{CreateView, ParsedStatement, Statement};
+use crate::syntax::{CreateView, ParsedStatement, Statement, Subscribe};
 
 /// Stands in the search path for the schema with the user's name.
 const USER_SCHEMA: &str = "$user";
@@ -98,6 +99,18 @@ impl<'a> SearchPath<'a> {
         }
     }
 
+    /// Reads `SUBSCRIBE errors (name)` as release 0.3 did, if a table `errors` has that column.
+    fn of_table_named_errors(&self, parsed: &ParsedStatement) -> Option<ParsedStatement> {
+        let written = parsed.statement.subscription()?;
+        let name = view_errors::view_name(&written.relation.value)?;
+        let table = self.session.table(&self.find("errors"))?;
+        table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))?;
+        let ident = |name| Ident::with_span(written.relation.span, name);
+        let meant =
+            Subscribe { relation: ident("errors"), columns: vec![ident(name)], ..written.clone() };
+        Some(ParsedStatement { statement: Statement::subscribing(meant), ..parsed.clone() })
+    }
+
     /// Returns a statement whose names do not depend on the search path.
     ///
     /// # Errors
@@ -107,6 +120,9 @@ impl<'a> SearchPath<'a> {
         parsed: &'s ParsedStatement,
         qualified: &Qualified,
     ) -> Result<Cow<'s, ParsedStatement>, SqlErrors> {
+        if let Some(subscription) = self.of_table_named_errors(parsed) {
+            return Ok(Cow::Owned(self.apply(&subscription, qualified)?.into_owned()));
+        }
         let creates = !matches!(parsed.statement, Statement::Query(_) | Statement::Insert(_));
         if self.is_public() && (qualified.is_empty() || !creates) {
             return Ok(Cow::Borrowed(parsed));

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
 use rainstorm_catalog::{TableDefinition, sink_of};
-use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::connector::timeline::ManagedSink;
+use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE, view_errors};
 use rainstorm_core::graph::{
-    JobGraph, OperatorSpec, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage,
+    CollectErrorsSpec, JobGraph, OperatorSpec, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage,
 };
 use rainstorm_core::{OperatorId, StageId};
 use sqlparser::tokenizer::Span;
@@ -61,6 +62,32 @@ pub(super) fn add_stages(graph: &mut JobGraph, rejects: &Rejects) -> Result<()> 
     if !writers.is_empty() {
         graph.assign_ids();
     }
+    Ok(())
+}
+
+/// Makes the job of a materialized view skip errors. Any other job stays as it is.
+///
+/// # Errors
+/// If the view runs in batch mode.
+pub(super) fn add_errors_stage(graph: &mut JobGraph, spec: CollectErrorsSpec) -> Result<()> {
+    let sink = graph.stages.iter().find_map(|stage| match &stage.sink.as_ref()?.target {
+        SinkTarget::Connector { options, .. } => view_errors::sink_for(
+            &ManagedSink::of(options).ok()?.filter(|mark| !mark.is_external)?.relation,
+        ),
+        SinkTarget::Client => None,
+    });
+    let Some(sink) = sink else { return Ok(()) };
+    if graph
+        .stages
+        .iter()
+        .filter_map(|stage| stage.source.as_ref())
+        .any(|source| source.query.is_some())
+    {
+        let message = "ON ERROR SKIP is not supported for a query that runs only in batch mode";
+        return Err(fail(unsupported(Span::empty(), message)));
+    }
+    graph.add_errors_stage(spec, sink);
+    graph.assign_ids();
     Ok(())
 }
 

@@ -24,7 +24,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{
-    ChangelogMode, JobGraph, JobSettings, LimitSpec, OperatorSpec, split_window_aggregates,
+    ChangelogMode, CollectErrorsSpec, JobGraph, JobSettings, LimitSpec, OperatorSpec,
+    split_window_aggregates,
 };
 use sqlparser::tokenizer::Span;
 
@@ -59,6 +60,8 @@ pub(crate) struct Lowering<'a> {
     /// Whether the node that is being lowered reads an unbounded input, as far as its inputs have been
     /// lowered. A table or a view that is followed by ticks is bounded by its stored rows.
     reads_stream: bool,
+    /// Present if the view skips errors.
+    errors: Option<CollectErrorsSpec>,
     rejects: &'a Rejects,
     settings: &'a JobSettings,
     parallelism: usize,
@@ -113,6 +116,7 @@ impl<'a> Lowering<'a> {
             shared: BTreeMap::new(),
             is_temporary: false,
             is_view: false,
+            errors: None,
             reads_stream: false,
             settings,
             parallelism,
@@ -138,6 +142,11 @@ impl<'a> Lowering<'a> {
         Self { is_view, ..self }
     }
 
+    /// Sets how a materialized view collects its errors.
+    pub(crate) fn collecting(self, errors: Option<CollectErrorsSpec>) -> Self {
+        Self { errors, ..self }
+    }
+
     /// Sets whether an aggregation without keys has a result before its first input row.
     pub(crate) fn with_empty_aggregates(self, emits_empty_aggregates: bool) -> Self {
         Self { emits_empty_aggregates, ..self }
@@ -158,6 +167,7 @@ impl<'a> Lowering<'a> {
         }
         let mut graph = stages::cut(&nodes, settings);
         dead_letters::add_stages(&mut graph, self.rejects)?;
+        self.errors.map_or(Ok(()), |errors| dead_letters::add_errors_stage(&mut graph, errors))?;
         split_window_aggregates(&mut graph)
             .map_err(|error| DataFusionError::External(Box::new(error)))?;
         distribution::check(&graph)?;
@@ -248,6 +258,10 @@ impl<'a> Lowering<'a> {
             (plan, [left, right]) if let Some(join) = node_of(plan) => {
                 self.temporal_join(join, [left, right])
             }
+            (plan, [first, repeated]) if let Some(query) = node_of(plan) => {
+                self.recursion(query, first, repeated)
+            }
+            (plan, []) if let Some(table) = node_of(plan) => Ok(self.work_table(table)),
             (plan, [input]) if let Some(pattern) = node_of(plan) => self.recognize(pattern, input),
             (LogicalPlan::Extension(_), [input]) => self.extension(node, input),
             (LogicalPlan::Sort(sort), [input]) => self.sort(sort, input, u64::MAX),
@@ -304,7 +318,10 @@ impl<'a> Lowering<'a> {
             }
             LogicalPlan::Distinct(Distinct::On(_)) => self.unsupported("DISTINCT ON", ""),
             LogicalPlan::Subquery(_) => self.unsupported("a scalar subquery", ""),
-            LogicalPlan::RecursiveQuery(_) => self.unsupported("WITH RECURSIVE", ""),
+            LogicalPlan::RecursiveQuery(_) => self.unsupported(
+                "WITH RECURSIVE",
+                "over unbounded input, use it in a materialized view",
+            ),
             _ => self.unsupported("a query of this kind", ""),
         }
     }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use sqlparser::ast::{Expr, Query};
+use rainstorm_catalog::Materialization;
+use rainstorm_core::connector::view_errors;
+use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
@@ -77,6 +79,7 @@ impl StatementParser<'_> {
             let help = "to choose where rows are stored, create a table and INSERT INTO it";
             return Err(self.refusal(&format!("{word} on a materialized view"), help));
         }
+        let mut error_limit = self.parse_on_error()?;
         let freshness = self.accept("FRESHNESS").then(|| self.parse_freshness()).transpose()?;
         if self.accept("REFRESH_MODE") {
             self.parser.expect_token(&Token::Eq)?;
@@ -87,26 +90,64 @@ impl StatementParser<'_> {
         if original.is_none() && self.accept("REPLACES") {
             original = Some(self.parse_name()?);
         }
-        let (keeps_state, query, query_sql) = self.parse_view_query()?;
+        let (keeps_state, query, query_sql) = self.parse_view_query(&mut error_limit)?;
         let create = CreateView { name, mode, columns, query, query_sql, comment };
         if mode.or_replace && original.is_some() {
             let message = "CREATE OR REPLACE of a draft is not supported";
             return Err(unsupported(create.name.span, message).with_help("drop the draft first"));
         } else if mode.or_replace || original.is_some() {
-            let replacement = Replacement { create, freshness, original, keeps_state };
+            let replacement = Replacement { create, freshness, original, keeps_state, error_limit };
             return Ok(pipeline::statement(PipelineCommand::Replace(replacement)));
         } else if keeps_state {
             let message = "KEEP STATE needs OR REPLACE or REPLACES";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, create.name.span, message));
         }
-        Ok(statement(ViewCommand::Create(create, freshness)))
+        Ok(statement(match error_limit {
+            Some(limit) => ViewCommand::CreateOnError(create, freshness, limit),
+            None => ViewCommand::Create(create, freshness),
+        }))
     }
 
-    /// Parses `[KEEP STATE] AS query`. Also returns the text of the query.
-    fn parse_view_query(&mut self) -> Result<(bool, Box<Query>, String), SqlError> {
+    /// Parses `[ON ERROR {SKIP [LIMIT n] | FAIL}]`, and returns the number of errors that the view may have.
+    fn parse_on_error(&mut self) -> Result<Option<u64>, SqlError> {
+        if !self.accept("ON") {
+            return Ok(None);
+        }
+        self.expect("ERROR")?;
+        if self.accept("FAIL") {
+            return Ok(Some(0));
+        } else if !self.accept("SKIP") {
+            return Ok(self.parser.expected("SKIP or FAIL", self.parser.peek_token())?);
+        }
+        let limit = self.accept("LIMIT").then(|| self.parser.parse_literal_uint()).transpose()?;
+        Ok(Some(limit.unwrap_or(Materialization::DEFAULT_ERROR_LIMIT)))
+    }
+
+    /// Parses `ERRORS(view)` if that follows, and returns the name under which it is planned.
+    pub(super) fn parse_errors(&mut self) -> Result<Option<Ident>, SqlError> {
+        if self.parser.peek_nth_token_ref(1).token != Token::LParen || !self.accept("ERRORS") {
+            return Ok(None);
+        }
+        self.parser.next_token();
+        let view = self.parse_name()?;
+        self.parser.expect_token(&Token::RParen)?;
+        Ok(Some(Ident { value: view_errors::name_for(&view.value), ..view }))
+    }
+
+    /// Parses `[KEEP STATE] AS query`, with ON ERROR on either side of KEEP STATE. Also returns the text of the query.
+    fn parse_view_query(
+        &mut self,
+        error_limit: &mut Option<u64>,
+    ) -> Result<(bool, Box<Query>, String), SqlError> {
+        if error_limit.is_none() {
+            *error_limit = self.parse_on_error()?;
+        }
         let keeps_state = self.accept("KEEP");
         if keeps_state {
             self.expect("STATE")?;
+        }
+        if error_limit.is_none() {
+            *error_limit = self.parse_on_error()?;
         }
         self.expect("AS")?;
         let start = self.parser.peek_token_ref().span.start;
@@ -118,13 +159,15 @@ impl StatementParser<'_> {
     /// Parses what follows the name in ALTER MATERIALIZED VIEW, if it changes the view's definition.
     fn parse_view_change(&mut self, view: &TableName) -> Result<Option<PipelineCommand>, SqlError> {
         let view = view.clone();
-        if self.next_is("AS") || self.next_is("KEEP") {
-            let (keeps_state, query, query_sql) = self.parse_view_query()?;
+        if self.next_is("AS") || self.next_is("KEEP") || self.next_is("ON") {
+            let mut error_limit = None;
+            let (keeps_state, query, query_sql) = self.parse_view_query(&mut error_limit)?;
             // Without OR REPLACE the view must exist, unless IF NOT EXISTS stands for IF EXISTS.
             let mode = CreateMode { if_not_exists: view.if_exists, ..CreateMode::default() };
             let (name, columns) = (view.name, Vec::new());
             let create = CreateView { name, mode, columns, query, query_sql, comment: None };
-            let replacement = Replacement { create, freshness: None, original: None, keeps_state };
+            let replacement =
+                Replacement { create, freshness: None, original: None, keeps_state, error_limit };
             return Ok(Some(PipelineCommand::Replace(replacement)));
         } else if self.accept("APPLY") {
             return Ok(Some(PipelineCommand::Apply(view)));
@@ -136,8 +179,10 @@ impl StatementParser<'_> {
         } else if self.accept("PARALLELISM") {
             let _ = self.parser.consume_token(&Token::Eq);
             ViewSetting::Parallelism(self.parser.parse_literal_uint()?)
+        } else if let Some(limit) = self.parse_on_error()? {
+            ViewSetting::ErrorLimit(limit)
         } else {
-            let expected = "FRESHNESS, HISTORY, PARALLELISM or SCHEMA";
+            let expected = "FRESHNESS, HISTORY, ON ERROR, PARALLELISM or SCHEMA";
             return Ok(self.parser.expected(expected, self.parser.peek_token())?);
         };
         Ok(Some(PipelineCommand::Configure(view, setting)))

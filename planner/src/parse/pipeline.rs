@@ -22,7 +22,8 @@ impl StatementParser<'_> {
         }
         let (mode, name) = (self.parse_if_not_exists(mode), self.parse_name()?);
         self.expect("FROM")?;
-        let (from, mut key) = (self.parse_any_name()?, Vec::new());
+        let from = self.parse_errors()?.map_or_else(|| self.parse_any_name(), Ok)?;
+        let mut key = Vec::new();
         if self.accept("PRIMARY") {
             self.expect("KEY")?;
             self.parser.expect_token(&Token::LParen)?;

@@ -120,7 +120,10 @@ impl StatementParser<'_> {
                 "write SUBSCRIBE name (columns) WHERE condition, or create a materialized view",
             ));
         }
-        let relation = self.parse_name()?;
+        // A table named `errors` may have a list of columns.
+        let is_list = self.parser.peek_nth_token_ref(3).token == Token::Comma;
+        let errors = if is_list { None } else { self.parse_errors()? };
+        let relation = errors.map_or_else(|| self.parse_name(), Ok)?;
         if self.at_end() {
             return Ok(Statement::Materialized(Box::new(ViewCommand::Subscribe(relation))));
         }

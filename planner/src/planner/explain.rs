@@ -97,9 +97,10 @@ impl ScriptPlanner<'_> {
             Statement::Query(select) => {
                 query::explain_select(context, &resolve_query(context, select)?)?
             }
-            _ if let Some((create, freshness)) = statement.new_view() => {
+            _ if let Some((create, freshness, error_limit)) = statement.new_view() => {
                 let view =
                     self.definer(true).define_materialized(&self.session, create, freshness)?;
+                let view = self.with_error_limit(&view, error_limit, create.name.span)?;
                 let job = self.checked_job(&view, create.name.span)?;
                 let estimate = if crate::privileges::hidden_reads() == 0 {
                     crate::infer::estimate(&job.graph)?

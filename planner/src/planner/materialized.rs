@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_catalog::{MaterializedView, Relation, RelationKind, TableDefinition};
+use rainstorm_catalog::{
+    Materialization, MaterializedView, Relation, RelationKind, TableDefinition,
+};
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -14,7 +17,7 @@ use sqlparser::tokenizer::Span;
 use super::ScriptPlanner;
 use crate::context::Session;
 use crate::define::{self, Dependency};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::passwords::Passwords;
 use crate::settings::{Settings, TimelineUse};
 use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
@@ -43,7 +46,10 @@ impl ScriptPlanner<'_> {
                 self.push(Step::Done { message });
                 Ok(())
             }
-            ViewCommand::Create(create, freshness) => self.create_view(create, *freshness),
+            ViewCommand::Create(create, freshness) => self.create_view(create, *freshness, None),
+            ViewCommand::CreateOnError(create, freshness, limit) => {
+                self.create_view(create, *freshness, Some(*limit))
+            }
             ViewCommand::Drop { view, cascades } => self.drop_view(&view.name, *cascades),
             ViewCommand::DropWithDependents(drop) => self.drop_with_dependents(drop),
             ViewCommand::Alter(view, alteration) => self.alter_view(view, *alteration),
@@ -125,6 +131,7 @@ impl ScriptPlanner<'_> {
         &mut self,
         create: &CreateView,
         freshness: Option<Duration>,
+        error_limit: Option<u64>,
     ) -> Result<(), SqlErrors> {
         let kind = "materialized view";
         if let Some(message) =
@@ -134,11 +141,37 @@ impl ScriptPlanner<'_> {
             return Ok(());
         }
         let view = self.definer(true).define_materialized(&self.session, create, freshness)?;
+        let view = self.with_error_limit(&view, error_limit, create.name.span)?;
         let job = self.checked_job(&view, create.name.span)?;
         self.build(&view, 1, false);
         self.confirm_created(&view);
         self.warn_of_job(&view.table, job);
         Ok(())
+    }
+
+    /// Gives a new view the limit of its ON ERROR clause, which takes precedence over the session's setting.
+    pub(super) fn with_error_limit(
+        &self,
+        view: &MaterializedView,
+        limit: Option<u64>,
+        span: Span,
+    ) -> Result<MaterializedView, SqlError> {
+        let mut record = view.record.clone();
+        record.settings.remove(Materialization::ERROR_LIMIT);
+        if let Some(limit @ 1..) = limit.or(view.record.error_limit()) {
+            self.check_may_skip(span)?;
+            record.settings.insert(Materialization::ERROR_LIMIT.to_owned(), limit.to_string());
+        }
+        Ok(view.with_record(&record))
+    }
+
+    /// Refuses ON ERROR SKIP while a node of an earlier release is a member.
+    pub(super) fn check_may_skip(&self, span: Span) -> Result<(), SqlError> {
+        if self.context().semantics().version < SemanticsVersion::V4 {
+            let error = unsupported(span, "ON ERROR SKIP needs release 0.4 on all nodes");
+            return Err(error.with_help("finish the upgrade"));
+        }
+        self.check_timeline("ON ERROR SKIP", span)
     }
 
     /// Plans the job of a new view, whose name is at `span`.

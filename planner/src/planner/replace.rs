@@ -12,7 +12,7 @@ use sqlparser::tokenizer::Span;
 use super::{Planner, ScriptPlanner};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use crate::settings::{Settings, TimelineUse};
-use crate::steps::{PipelineStep, Step};
+use crate::steps::{PipelineStep, Step, ViewAction};
 use crate::syntax::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use crate::{define, show};
 
@@ -142,7 +142,7 @@ impl ScriptPlanner<'_> {
         replacement: &Replacement,
         explains: bool,
     ) -> Result<(), SqlErrors> {
-        let Replacement { create, freshness, original, keeps_state } = replacement;
+        let Replacement { create, freshness, original, keeps_state, error_limit } = replacement;
         let (CreateView { name, mode, .. }, is_transient) = (create, original.is_none());
         self.flush()?;
         let skipped = match self.session.relation(&name.value) {
@@ -151,7 +151,9 @@ impl ScriptPlanner<'_> {
                 self.push(Step::Rows(show::text_rows(["plan"], [line])));
                 return Ok(());
             }
-            None if is_transient && mode.or_replace => return self.create_view(create, *freshness),
+            None if is_transient && mode.or_replace => {
+                return self.create_view(create, *freshness, *error_limit);
+            }
             None if is_transient && mode.if_not_exists => {
                 Some(format!("{} does not exist", name.value))
             }
@@ -220,6 +222,9 @@ impl ScriptPlanner<'_> {
         };
         let freshness = freshness.unwrap_or(old.record.freshness());
         let view = self.definer(true).define_materialized(&session, &named, Some(freshness))?;
+        let error_limit =
+            replacement.error_limit.or(view.record.error_limit()).or(old.record.error_limit());
+        let view = self.with_error_limit(&view, error_limit, create.name.span)?;
         let is_transient = original.is_none();
         let name = if is_transient {
             format!("{} (replacement)", old.table.name)
@@ -335,6 +340,11 @@ impl ScriptPlanner<'_> {
                     record.freshness_ms = freshness.as_millis() as u64;
                 }
                 ViewSetting::Parallelism(tasks) => settings.choose_parallelism(tasks)?,
+                ViewSetting::ErrorLimit(0) if record.error_limit().is_none() => {}
+                ViewSetting::ErrorLimit(limit) => {
+                    self.check_may_skip(name.name.span)?;
+                    settings.set(Materialization::ERROR_LIMIT, &limit.to_string())?;
+                }
             }
             record.settings = settings.for_view(record.freshness_ms);
             Ok(record)
@@ -353,6 +363,10 @@ impl ScriptPlanner<'_> {
                 view.record.id.clone(),
                 stored.with_record(&changed(&stored.record)?).table,
             );
+        }
+        if new.record.error_limit() != view.record.error_limit() && !view.record.is_suspended {
+            // This waits until the job has the new limit, and has caught up.
+            self.push_view_step(&new, ViewAction::Resume);
         }
         self.session.catalog.put_relation(Relation::Table(new.table));
         self.push(Step::Done { message: format!("materialized view {} altered", view.table.name) });

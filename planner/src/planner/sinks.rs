@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rainstorm_catalog::{
     CATALOG_TABLE, Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget,
-    TableDefinition,
+    TableDefinition, relation_sql,
 };
 use rainstorm_core::connector::{SINK_DEAD_LETTER_TABLE, named};
 use sqlparser::ast::Ident;
@@ -20,7 +20,6 @@ use crate::syntax::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
     TableOption,
 };
-use crate::types::identifier_sql;
 use crate::{define, parse};
 
 /// The option of a table that a sink has as its freshness.
@@ -123,7 +122,7 @@ impl ScriptPlanner<'_> {
 
     /// Defines the view that has the rows of a sink's relation.
     fn view_of_rows(&self, create: &CreateSink) -> Result<MaterializedView, SqlErrors> {
-        let from = identifier_sql(&self.input_name(create)?);
+        let from = relation_sql(&self.input_name(create)?);
         let options = create.options.iter().map(|it| (it.key.clone(), it.value.clone()));
         let options: BTreeMap<_, _> = options.collect();
         let interval = options.get("connector").and_then(|name| commit_interval(name, &options));

@@ -1,6 +1,7 @@
 //! Decides what errors and warnings may tell a user about the objects of others.
 
 use rainstorm_catalog::{Catalog, Materialization, Namespace, Privilege, TableDefinition};
+use rainstorm_core::connector::view_errors;
 use rainstorm_core::secret::MASK;
 
 use super::{Accounts, Holder};
@@ -36,10 +37,7 @@ impl Audience {
     #[must_use]
     pub fn may_read_inputs(&self, view: &str, record: &Materialization) -> bool {
         let Some(user) = &self.0 else { return true };
-        let may_read = |name: &String| {
-            user.check(name, Privilege::Select).is_ok() && !user.reads_beyond_catalog(name)
-        };
-        self.sees(view) && !user.reads_beyond_catalog(view) && record.inputs().iter().all(may_read)
+        self.sees(view) && user.may_read_inputs(view, record)
     }
 
     /// Masks the names of the hidden objects that a message quotes, unless `statement` has them.
@@ -73,7 +71,9 @@ impl Accounts {
                 "its owner '{name}' has been dropped; give it another with ALTER SINK … OWNER TO"
             ));
         };
-        holder.check(&sink.name, Privilege::Select).err().map(|_| {
+        let errors = sink.sink_input().filter(|input| view_errors::view_name(input).is_some());
+        let mut read = errors.into_iter().chain([&*sink.name]);
+        read.find(|name| holder.check(name, Privilege::Select).is_err()).map(|_| {
             format!(
                 "its owner '{name}' may not read its input; grant that privilege, or give the sink \
                  another owner with ALTER SINK … OWNER TO"

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use rainstorm_catalog::{
-    Access, Catalog, EVERYONE, Mention, Namespace, PUBLIC, Privilege, Relation, RelationKind,
-    in_syntax,
+    Access, Catalog, EVERYONE, Materialization, Mention, Namespace, PUBLIC, Privilege, Relation,
+    RelationKind, in_syntax,
 };
+use rainstorm_core::connector::view_errors;
 use sqlparser::tokenizer::Span;
 
 use super::{Accounts, Checked, denied};
@@ -118,7 +119,32 @@ impl Holder {
 
     /// Checks a privilege on the table or view with exactly this name, unless it is a temporary one.
     pub(crate) fn check(&self, name: &str, privilege: Privilege) -> Checked {
+        if let Some(view) = view_errors::view_name(name) {
+            return self.check(view, privilege).and_then(|()| self.check_inputs(view));
+        }
         self.check_below(name, privilege, &mut BTreeSet::new())
+    }
+
+    /// Checks that it may read all inputs of a materialized view, whose errors show their values.
+    fn check_inputs(&self, view: &str) -> Checked {
+        let record = self
+            .access(Namespace::Relation, view)
+            .and_then(|(catalog, _)| catalog.exact_table(view)?.materialization());
+        if self.role >= Role::Reader
+            || record.is_some_and(|record| self.may_read_inputs(view, &record))
+        {
+            return Ok(());
+        }
+        let error = self.lacking(&format!("may not read the inputs of '{view}'"));
+        Err(error.with_help("a SELECT from ERRORS(view) shows the errors without their values"))
+    }
+
+    /// Returns whether it may read everything that a materialized view reads.
+    pub(super) fn may_read_inputs(&self, view: &str, record: &Materialization) -> bool {
+        let may_read = |name: &String| {
+            self.check(name, Privilege::Select).is_ok() && !self.reads_beyond_catalog(name)
+        };
+        !self.reads_beyond_catalog(view) && record.inputs().iter().all(may_read)
     }
 
     /// `checked` has the views that have been checked, each with its reader.

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Namespace, Privilege};
+use rainstorm_catalog::{Catalog, Materialization, Namespace, Privilege};
+use rainstorm_core::connector::view_errors;
 
 use super::{Accounts, Holder};
 use crate::error::SqlError;
@@ -23,6 +24,13 @@ pub struct Needs {
 impl Needs {
     /// Adds a privilege on the table or view with exactly this name, if others share that object.
     pub fn add(&self, catalog: &Catalog, name: &str, privilege: Privilege) {
+        if let Some(view) = view_errors::view_name(name) {
+            let record = catalog.shared().exact_table(view).and_then(|view| view.materialization());
+            for input in record.iter().flat_map(Materialization::inputs) {
+                self.add(catalog, input, privilege);
+            }
+            return self.add(catalog, view, privilege);
+        }
         let is_own =
             catalog.inherited().catalog().is_some() && catalog.exact_relation(name).is_some();
         let id = catalog.shared().id(Namespace::Relation, name).filter(|_| !is_own);

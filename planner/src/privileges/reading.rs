@@ -9,6 +9,7 @@ use std::rc::Rc;
 use rainstorm_catalog::{
     Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition,
 };
+use rainstorm_core::connector::view_errors;
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, Holder, Needs, denied};
@@ -116,22 +117,36 @@ pub(crate) fn check_call(function: &FunctionDefinition) -> Checked {
     }
 }
 
-/// Checks that a table or view may be read.
+/// Checks that a table or view may be read. The errors of a view may be read by whoever may read the view,
+/// but perhaps [without their values](check_error_values).
 pub(crate) fn check_read(relation: &Relation) -> Checked {
+    if relation.is_temporary() {
+        Ok(())
+    } else {
+        check_name(view_errors::object_name(relation.name()))
+    }
+}
+
+/// Checks that the values in the errors of a view may be read.
+pub(crate) fn check_error_values(errors: &str) -> Checked {
+    let reader = READING.with_borrow(|reading| reading.as_ref()?.reader.clone());
+    reader.map_or(Ok(()), |reader| reader.check(errors, Privilege::Select))?;
+    check_name(errors)
+}
+
+fn check_name(name: &str) -> Checked {
     READING.with_borrow(|reading| {
         let Some(Reading { user, reader, needs, catalog, is_for_user }) = reading else {
             return Ok(());
         };
-        if relation.is_temporary() {
-            return Ok(());
-        }
+
         if reader.as_ref().is_some_and(|reader| Rc::ptr_eq(user, reader)) {
-            needs.add(catalog, relation.name(), Privilege::Select);
-        } else if *is_for_user && user.check(relation.name(), Privilege::Select).is_err() {
+            needs.add(catalog, name, Privilege::Select);
+        } else if *is_for_user && user.check(name, Privilege::Select).is_err() {
             needs.note_hidden_read();
         }
         let Some(reader) = reader else { return Ok(()) };
-        reader.check(relation.name(), Privilege::Select)
+        reader.check(name, Privilege::Select)
     })
 }
 

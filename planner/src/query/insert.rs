@@ -380,7 +380,8 @@ pub(super) fn job(
     }
     let lowering = Lowering::new(plans.clone(), &rejects, &job_settings, parallelism)
         .map_err(of_job)?
-        .for_view(settings.is_view());
+        .for_view(settings.is_view())
+        .collecting(settings.error_collection());
     let mut lowering =
         lowering.taking(share).with_empty_aggregates(settings.emits_empty_aggregates());
     for insert in inserts {

@@ -7,6 +7,7 @@
 mod cte;
 mod defaults;
 mod desugar;
+mod errors;
 mod expanded_size;
 mod expression;
 mod external;

@@ -80,6 +80,7 @@ impl Resolver<'_> {
         scope: &mut Scope<'_>,
     ) -> Vec<StarColumn> {
         let span = factor.span();
+        self.errors_in_from(factor);
         self.python_rows(factor).into_iter().for_each(|rows| *factor = rows);
         let is_pattern = matches!(factor, TableFactor::MatchRecognize { .. });
         if !is_pattern && !matches!(factor, TableFactor::NestedJoin { .. }) {

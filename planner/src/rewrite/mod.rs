@@ -13,6 +13,7 @@ mod metadata;
 pub(crate) mod nested_fields;
 mod overrides;
 mod patterns;
+pub(crate) mod recursion;
 mod simplify;
 mod temporal;
 mod top_n;
@@ -79,6 +80,8 @@ pub(crate) struct Optimization {
     simplify: Simplify,
     /// Whether the settings give state a TTL. The result then depends on what each join stores.
     has_ttl: bool,
+    /// The limits of depth and memory, if a recursive query can be maintained.
+    recursion_limits: Option<(i64, usize)>,
 }
 
 impl Optimization {
@@ -89,6 +92,11 @@ impl Optimization {
             order: JoinOrder::of(context, query),
             simplify: Simplify::of(&context.session.settings),
             has_ttl: context.session.settings.job_settings().state_ttl.is_some(),
+            recursion_limits: context
+                .session
+                .settings
+                .recursion_limits()
+                .filter(|_| context.semantics().version >= SemanticsVersion::V4),
         }
     }
 }
@@ -146,6 +154,7 @@ pub(crate) fn rewrite(
     how: Optimization,
 ) -> Result<LogicalPlan> {
     let has_ttl = how.has_ttl || joins::has_ttl_hint(&plan)?;
+    let plan = recursion::plan_recursions(plan, how.recursion_limits)?;
     let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan, how.simplify)?)?;
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
     let plan = run(rules(&plan, how)?, staged::compile_staged_expressions(plan, how.simplify)?)?;

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_core::graph::CollectErrorsSpec;
+
+use super::keys::view::{ERROR_LIMIT, ERROR_RETENTION, RECURSION_DEPTH, RECURSION_MEMORY};
 use super::keys::{
     CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, SEARCH_PATH,
     STATEMENT_TIMEOUT, TIME_PREDICATES,
@@ -26,6 +29,22 @@ impl Settings {
     /// Makes every plain view a security barrier in the settings of a materialized view.
     pub(crate) fn add_view_barriers(settings: &mut BTreeMap<String, String>) {
         settings.insert(super::keys::VIEW_BARRIERS.to_owned(), "true".to_owned());
+    }
+
+    /// Returns how the job of a view collects its errors, if it does.
+    pub(crate) fn error_collection(&self) -> Option<CollectErrorsSpec> {
+        let limit = self.value(ERROR_LIMIT.name).parse().ok()?;
+        Some(CollectErrorsSpec {
+            limit,
+            retention: self.duration(ERROR_RETENTION.name).unwrap_or_default(),
+        })
+    }
+
+    /// Returns the limits of depth and memory, if the session plans a view that may be recursive.
+    pub(crate) fn recursion_limits(&self) -> Option<(i64, usize)> {
+        let memory =
+            super::parse_memory(self.value(RECURSION_MEMORY.name)).filter(|_| self.is_view)?;
+        Some((self.number(RECURSION_DEPTH.name) as i64, memory as usize))
     }
 
     /// Sets the number of tasks per operator.

@@ -20,6 +20,7 @@ mod over;
 mod pattern;
 mod pinned;
 mod property;
+mod recursion;
 mod rules;
 mod session;
 mod state_ttl;
@@ -49,6 +50,7 @@ pub(crate) use pinned::{Pinned, Sealed};
 pub(crate) use property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowPart,
 };
+pub(crate) use recursion::{Recursion, WorkTable};
 pub(crate) use rules::{column_of, reads_watermark, time_in, unaliased};
 pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;

@@ -25,6 +25,7 @@ use super::property::{
     OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
     WindowPart, WindowShape,
 };
+use super::recursion::{Recursion, WorkTable};
 use super::rules::{column_of, nested_time, only};
 use super::session::SessionTable;
 use super::state_ttl::StateTtl;
@@ -104,7 +105,16 @@ macro_rules! unordered {
     };
 }
 
-unordered!(WindowTable, SessionTable, TopN, ChangelogLines, TemporalJoin, Recognize);
+unordered!(
+    WindowTable,
+    SessionTable,
+    TopN,
+    ChangelogLines,
+    TemporalJoin,
+    Recognize,
+    Recursion,
+    WorkTable
+);
 
 macro_rules! known_nodes {
     ($($node:ty),*) => {
@@ -141,7 +151,9 @@ known_nodes!(
     ChangelogLines,
     TimeFilter,
     TemporalJoin,
-    Recognize
+    Recognize,
+    Recursion,
+    WorkTable
 );
 
 /// Wraps a node as a plan.

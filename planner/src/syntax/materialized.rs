@@ -12,6 +12,9 @@ use super::{CreateView, Drop, PipelineCommand, TableName};
 pub enum ViewCommand {
     /// CREATE MATERIALIZED VIEW or TABLE, with its FRESHNESS.
     Create(CreateView, Option<Duration>),
+    /// The same with ON ERROR, given as the number of errors that the view may have.
+    #[doc(hidden)]
+    CreateOnError(CreateView, Option<Duration>, u64),
     /// DROP MATERIALIZED VIEW or TABLE.
     Drop {
         /// The view.

@@ -93,9 +93,11 @@ pub struct Replacement {
     pub original: Option<Ident>,
     /// KEEP STATE.
     pub keeps_state: bool,
+    /// ON ERROR, as the number of errors that the view may have.
+    pub error_limit: Option<u64>,
 }
 
-/// A property of a view that does not affect its rows.
+/// A property of a view that can change without a rebuild.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ViewSetting {
@@ -103,6 +105,8 @@ pub enum ViewSetting {
     Freshness(Duration),
     /// PARALLELISM.
     Parallelism(u64),
+    /// ON ERROR, as the number of errors that the view may have.
+    ErrorLimit(u64),
 }
 
 /// CREATE SINK.
@@ -183,11 +187,36 @@ impl Statement {
         }
     }
 
-    /// Returns the definition and the freshness of a plain CREATE MATERIALIZED VIEW.
-    pub(crate) fn new_view(&self) -> Option<(&CreateView, Option<Duration>)> {
+    /// Returns the clauses of a SUBSCRIBE.
+    pub(crate) fn subscription(&self) -> Option<Subscribe> {
         let Self::Materialized(command) = self else { return None };
-        let ViewCommand::Create(create, freshness) = &**command else { return None };
-        Some((create, *freshness))
+        match &**command {
+            ViewCommand::Subscribe(name) => Some(Subscribe::to(name.clone())),
+            ViewCommand::Pipeline(command)
+                if let PipelineCommand::Subscribe(clauses) = &**command =>
+            {
+                Some(clauses.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the SUBSCRIBE with these clauses.
+    pub(crate) fn subscribing(clauses: Subscribe) -> Self {
+        let command = Box::new(PipelineCommand::Subscribe(clauses));
+        Self::Materialized(Box::new(ViewCommand::Pipeline(command)))
+    }
+
+    /// Returns the definition, the freshness and the limit of errors of a plain CREATE MATERIALIZED VIEW.
+    pub(crate) fn new_view(&self) -> Option<(&CreateView, Option<Duration>, Option<u64>)> {
+        let Self::Materialized(command) = self else { return None };
+        match &**command {
+            ViewCommand::Create(create, freshness) => Some((create, *freshness, None)),
+            ViewCommand::CreateOnError(create, freshness, limit) => {
+                Some((create, *freshness, Some(*limit)))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -195,7 +224,7 @@ impl ViewCommand {
     /// Returns the definition that the command creates, or gives to an existing view.
     pub(crate) fn definition(&self) -> Option<&CreateView> {
         match self {
-            Self::Create(create, _) => Some(create),
+            Self::Create(create, _) | Self::CreateOnError(create, ..) => Some(create),
             Self::Pipeline(it) if let PipelineCommand::Replace(it) = &**it => Some(&it.create),
             _ => None,
         }
@@ -204,7 +233,7 @@ impl ViewCommand {
     /// Like [`definition`](Self::definition), to change it.
     pub(crate) fn definition_mut(&mut self) -> Option<&mut CreateView> {
         match self {
-            Self::Create(create, _) => Some(create),
+            Self::Create(create, _) | Self::CreateOnError(create, ..) => Some(create),
             Self::Pipeline(command) => match &mut **command {
                 PipelineCommand::Replace(replacement) => Some(&mut replacement.create),
                 _ => None,

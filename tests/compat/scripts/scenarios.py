@@ -619,6 +619,41 @@ class Migrations(Scenario):
         return {"people": query("SELECT * FROM people")}
 
 
+class ResilientViews(Scenario):
+    """A view with errors, two recursive views, and an aggregate that lacks earlier rows."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        walks = """WITH RECURSIVE r (x, y) AS (SELECT a, b FROM edges
+            UNION {} SELECT x, b FROM r JOIN edges ON y = a {}) SELECT * FROM r"""
+        cluster.sql(f"""CREATE TABLE edges (a INT PRIMARY KEY, b INT); CREATE TABLE log (n INT);
+            INSERT INTO edges VALUES (0, 1), (1, 2), (2, 0), (3, 0); INSERT INTO log VALUES (9);
+            CREATE MATERIALIZED VIEW ratios ON ERROR SKIP AS SELECT a, a / b AS q FROM edges;
+            CREATE MATERIALIZED VIEW reach AS {walks.format("", "")};
+            CREATE MATERIALIZED VIEW rising AS {walks.format("ALL", "WHERE a < b")};
+            CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS s FROM log""")
+        cluster.sql(
+            "ALTER MATERIALIZED VIEW total KEEP STATE AS SELECT SUM(n) s, MAX(n) m FROM log"
+        )
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks() | {"described": query("DESCRIBE total")}
+
+    def commands(self) -> list[Command]:
+        changes = "UPDATE edges SET b = 4 WHERE a = 2; INSERT INTO log VALUES (1); FLUSH"
+        return [["sql", "-c", changes]]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the views."""
+
+    def final_checks(self) -> dict[str, Command]:
+        views = {
+            name: query(f"SELECT * FROM {name}") for name in ("ratios", "reach", "rising", "total")
+        }
+        return views | {"errors": query("SELECT row_values FROM ERRORS(ratios)")}
+
+
 class CorrectedViews(Scenario):
     """Running views whose results version 4 of SQL semantics corrects."""
 
@@ -1102,6 +1137,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Purges("purges"),
         PostgresDialect("postgres_dialect"),
         Migrations("migrations"),
+        ResilientViews("resilient_views"),
         Pipeline("pipeline"),
         Objects("objects"),
         Indexes("indexes"),

@@ -10,6 +10,7 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{CastExpr, Column, lit};
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::{Error, Result};
+use rainstorm_runtime::operator::can_fail;
 
 use super::flows::{Flow, text, texts};
 
@@ -65,6 +66,11 @@ impl Derivation {
         };
         let columns = new.columns.iter().zip(schema.fields()).map(column).collect();
         Self { conditions: Vec::new(), columns, schema: Arc::clone(schema) }
+    }
+
+    /// Returns whether it may fail on a row.
+    pub(super) fn can_fail(&self) -> bool {
+        self.conditions.iter().chain(&self.columns).any(can_fail)
     }
 
     /// Derives rows from a batch of the old view.

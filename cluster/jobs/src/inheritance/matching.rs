@@ -20,8 +20,8 @@ use super::flows::{Flow, renamed, share_a_symbol, symbol, text, texts, with_colu
 pub(super) enum Transfer {
     /// The state is restored as it is.
     Whole,
-    /// Only these of the old aggregates are restored.
-    Aggregates(Vec<usize>),
+    /// Each aggregate gets the state of this old one, or starts empty.
+    Aggregates(Vec<Option<usize>>),
     /// The stored rows are restored with only these columns, by port.
     Columns(Vec<Vec<usize>>),
     /// The new operator processes the stored rows, with these columns.
@@ -32,7 +32,8 @@ pub(super) enum Transfer {
 #[derive(Debug, Clone)]
 pub(super) struct Match {
     pub(super) transfer: Transfer,
-    /// The old column for each of its output columns. `None` if it has another result.
+    /// The old column for each of its output columns. `None` if it has another result. A new aggregate
+    /// has an index beyond the old columns.
     pub(super) outputs: Option<Vec<usize>>,
     /// The transfer after which it emits its whole result, if it can.
     pub(super) emitting: Option<Transfer>,
@@ -177,13 +178,14 @@ impl Pair<'_> {
         };
         let mut kept = Vec::with_capacity(calls.len());
         for call in calls {
-            let Some(old) = self.old_aggregate(call, old_calls)? else {
+            let old = self.old_aggregate(call, old_calls)?;
+            if old.is_none() && !self.may_differ[0] {
                 let call = call.explain().replace("count(1)", "count(*)");
                 return Ok(Err(format!("the aggregate {call} is new")));
-            };
+            }
             kept.push(old);
         }
-        let is_whole = kept.iter().copied().eq(0..old_calls.len());
+        let is_whole = kept.iter().copied().eq((0..old_calls.len()).map(Some));
         if !is_whole && !may_drop {
             return Ok(Err(format!(
                 "the aggregates of {}, which has a TTL, have changed",
@@ -192,7 +194,8 @@ impl Pair<'_> {
         }
         // The keys come first, and the bounds of a window last.
         let bounds = keys.len() + old_calls.len()..self.old.node.output.fields().len();
-        let results = kept.iter().map(|call| keys.len() + call);
+        let results =
+            (bounds.end..).zip(&kept).map(|(new, old)| old.map_or(new, |call| keys.len() + call));
         let outputs: Vec<_> = (0..keys.len()).chain(results).chain(bounds).collect();
         let transfer = if is_whole { Transfer::Whole } else { Transfer::Aggregates(kept) };
         Ok(Ok(Match {
@@ -387,7 +390,7 @@ fn only(mut items: impl Iterator<Item = usize>) -> Option<usize> {
     items.next().filter(|_| items.next().is_none())
 }
 
-fn grouping(node: &OperatorNode) -> (&[usize], &[AggregateCall]) {
+pub(super) fn grouping(node: &OperatorNode) -> (&[usize], &[AggregateCall]) {
     match &node.spec {
         OperatorSpec::GroupAggregate(spec) => (&spec.keys, &spec.aggregates),
         OperatorSpec::WindowAggregate(spec) => (&spec.keys, &spec.aggregates),

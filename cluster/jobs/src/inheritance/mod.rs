@@ -8,10 +8,15 @@
 //! - `flows`: describes the rows between two nodes
 //! - `matching`: compares a new node with an old one
 //! - `derived`: computes rows from those of the old view
+//! - `errors`: what the rows that the old view has skipped mean for its state
+//! - `late`: follows the aggregates that lack earlier rows
 //! - `seed`: the checkpoint from which the new job starts
 
 mod derived;
+mod describe;
+mod errors;
 mod flows;
+mod late;
 mod matching;
 mod seed;
 
@@ -22,6 +27,7 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector;
 use rainstorm_core::connector::timeline::ManagedSink;
+use rainstorm_core::connector::view_errors::ErrorCounts;
 use rainstorm_core::delta_join::delta_join_numbers;
 use rainstorm_core::graph::{
     JobGraph, Node, NodeKind, OperatorSpec, RequiredDistribution, SinkTarget, SourceSpec, lineages,
@@ -40,6 +46,8 @@ pub struct Predecessor<'a> {
     pub graph: &'a JobGraph,
     /// The checkpoint, unless it has none that can be continued.
     pub checkpoint: Option<&'a Manifest>,
+    /// Its errors at that checkpoint.
+    pub errors: ErrorCounts,
     /// Returns whether one of its sources and one of the new job read the same table.
     pub is_same_table: &'a (dyn Fn(&SourceSpec, &SourceSpec) -> bool + Sync),
 }
@@ -161,36 +169,6 @@ impl<'a> Inheritance<'a> {
         sources.any(|old| (self.predecessor.is_same_table)(old, source))
     }
 
-    /// Says what is kept and what is computed again, in the order in which rows flow.
-    #[must_use]
-    pub fn describe(&self) -> Vec<String> {
-        let line = |(index, fate): (&usize, &Fate)| {
-            let is_derived = self.derivations.keys().any(|(node, _)| node == index);
-            let from = if is_derived { "the view's rows" } else { "its input" };
-            Some(match (&self.new[*index].kind, fate) {
-                (NodeKind::Source(it), Fate::Kept(..)) => {
-                    format!("kept: the position in table '{}'", it.table)
-                }
-                (NodeKind::Source(it), Fate::New(cause)) if self.was_read(it) => {
-                    format!("read again: table '{}', because {cause}", it.table)
-                }
-                (NodeKind::Source(it), Fate::New(_)) => {
-                    format!("read: table '{}', which is new", it.table)
-                }
-                (NodeKind::Operator(it), fate) => {
-                    let title = it.spec.clauses(&it.inputs).title;
-                    match fate {
-                        Fate::Kept(..) => format!("kept: the state of {title}"),
-                        Fate::New(_) => format!("computed from {from}: {title}"),
-                    }
-                }
-                (NodeKind::Sink(_), _) if is_derived => "kept: the view's rows".to_owned(),
-                (NodeKind::Sink(_), _) => return None,
-            })
-        };
-        self.fates.iter().filter_map(line).collect()
-    }
-
     fn match_nodes(&mut self) -> Result<()> {
         let (mut flows, lineages) = (Flows::default(), lineages(&self.new));
         for (index, lineage) in lineages.iter().enumerate() {
@@ -240,7 +218,9 @@ impl<'a> Inheritance<'a> {
             Some(it) if it.key_groups != new.key_groups => {
                 Some("pipeline.max-parallelism has changed")
             }
-            Some(_) => (old.state_ttl != new.state_ttl).then_some("the state TTL has changed"),
+            Some(_) => (old.state_ttl != new.state_ttl)
+                .then_some("the state TTL has changed")
+                .or(self.obstacle_of_errors()),
         }
     }
 
@@ -253,6 +233,7 @@ impl<'a> Inheritance<'a> {
         };
         let free = self.old.iter().enumerate().filter(|(old, _)| !is_taken(*old));
         let new = match &self.new[index].kind {
+            _ if errors::is_collector(&self.new[index]) => return Ok(self.fate_of_errors()),
             NodeKind::Operator(new) => Side { node: new, ports: &self.ports[index] },
             NodeKind::Source(source) => return Ok(self.fate_of_source(source, free)),
             NodeKind::Sink(_) => return Ok(Fate::New("the SELECT list has changed".to_owned())),
@@ -432,7 +413,7 @@ impl<'a> Inheritance<'a> {
         if self.keeps_state && is_sink && (is_stateless || exact.is_err()) && is_appended() {
             return Some(Ok(Derivation::by_names(stored, schema, [&old[0], &flows[0]])));
         }
-        Some(exact)
+        Some(exact.and_then(|derivation| self.unless_skipping(derivation)))
     }
 
     /// Returns the flow into the old sink from before the operator that gives its rows a hidden key.

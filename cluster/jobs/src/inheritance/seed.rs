@@ -161,7 +161,12 @@ fn takeover(old: &OperatorNode, transfer: &Transfer) -> Result<Takeover> {
     };
     match transfer {
         Transfer::Whole => {}
-        Transfer::Aggregates(kept) => takeover.selections.extend([state_of_aggregates(old, kept)?]),
+        Transfer::Aggregates(calls) => {
+            let kept: Vec<_> = calls.iter().flatten().copied().collect();
+            takeover.selections.extend([state_of_aggregates(old, &kept)?]);
+            takeover.new_aggregates =
+                (0..calls.len()).filter(|call| calls[*call].is_none()).collect();
+        }
         Transfer::Columns(ports) | Transfer::Rows(ports) => {
             for (port, (table, columns)) in tables.iter().zip(ports).enumerate() {
                 let (table, rest) = ((*table).to_owned(), old.inputs[port].fields().len());

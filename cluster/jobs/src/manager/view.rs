@@ -27,6 +27,8 @@ pub(super) struct View {
     pub(super) has_tick: bool,
     /// The output of the checkpoint that is being committed, until the driver takes it.
     output: Vec<String>,
+    /// The changes of its errors at that checkpoint.
+    errors: Vec<String>,
 }
 
 impl JobManager {
@@ -34,7 +36,13 @@ impl JobManager {
     #[doc(hidden)]
     #[must_use]
     pub fn on_timeline(self, sink: OperatorId, ticked: BTreeSet<OperatorId>) -> Self {
-        let view = View { sink: OperatorKey(sink), ticked, has_tick: false, output: Vec::new() };
+        let view = View {
+            sink: OperatorKey(sink),
+            ticked,
+            has_tick: false,
+            output: Vec::new(),
+            errors: Vec::new(),
+        };
         Self { view: Some(view), ..self }
     }
 
@@ -76,6 +84,13 @@ impl JobManager {
         output.into_iter().flatten().map(Committable).collect()
     }
 
+    /// Like [`take_output`](Self::take_output), for the view's errors.
+    #[doc(hidden)]
+    pub fn take_errors(&mut self) -> Vec<Committable> {
+        let errors = self.view.as_mut().map(|view| std::mem::take(&mut view.errors));
+        errors.into_iter().flatten().map(Committable).collect()
+    }
+
     /// Returns the view if it takes checkpoints only at ticks.
     pub(super) fn ticked_view(&self) -> Option<&View> {
         self.view.as_ref().filter(|view| !view.ticked.is_empty())
@@ -107,7 +122,11 @@ impl JobManager {
     pub(super) fn set_output_aside(&mut self, mut manifest: Arc<Manifest>) -> Arc<Manifest> {
         if let (Some(view), Some(pending)) = (&mut self.view, &mut self.checkpoint) {
             pending.manifest = None;
-            view.output = Arc::make_mut(&mut manifest).sinks.remove(&view.sink).unwrap_or_default();
+            let sinks = &mut Arc::make_mut(&mut manifest).sinks;
+            view.output = sinks.remove(&view.sink).unwrap_or_default();
+            let errors = self.graph.errors_stage().and_then(|stage| stage.sink.as_ref());
+            view.errors =
+                errors.and_then(|sink| sinks.remove(&OperatorKey(sink.id))).unwrap_or_default();
             pending.manifest = Some(Arc::clone(&manifest));
         }
         manifest

@@ -335,7 +335,7 @@ impl Driver {
                 Effect::Stop(worker, ..) => self.command(&worker, Command::Stop),
                 Effect::Release(worker, ..) => self.command(&worker, Command::Release),
                 Effect::WriteManifest(manifest) => {
-                    self.write_manifest(manifest, manager.take_output());
+                    self.write_manifest(manifest, view::ViewOutput::take(manager));
                 }
                 Effect::SwingHead(checkpoint, kept) => {
                     self.has_checkpointed = true;

@@ -18,6 +18,7 @@ use tokio::task::JoinError;
 use super::Driver;
 use super::preparation::Preparation;
 use super::table_maintenance::retained_checkpoints;
+use super::view::ViewOutput;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::{AttemptRecord, StoredGraph};
 
@@ -103,7 +104,7 @@ impl Driver {
     }
 
     /// Writes a manifest, or commits it to the timeline with the `output` of a view.
-    pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>, output: Vec<Committable>) {
+    pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>, output: ViewOutput) {
         let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
         self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
         if self.has_enumerators {

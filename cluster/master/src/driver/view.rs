@@ -15,7 +15,7 @@ use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_jobs::{
     CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message, OperatorKey,
 };
-use rainstorm_relation::{Part, check_shares};
+use rainstorm_relation::{ErrorChanges, Part, check_shares};
 use rainstorm_timeline::{Opener, Timeline, Timestamp, ViewCommit, ViewJob};
 use tokio::runtime::Handle;
 
@@ -53,6 +53,18 @@ struct Triggered {
     epoch: Epoch,
     tick: Option<Timestamp>,
     is_restless: bool,
+}
+
+/// The committables of a view's checkpoint, which its manifest lacks.
+pub(super) struct ViewOutput {
+    rows: Vec<Committable>,
+    errors: Vec<Committable>,
+}
+
+impl ViewOutput {
+    pub(super) fn take(manager: &mut JobManager) -> Self {
+        Self { rows: manager.take_output(), errors: manager.take_errors() }
+    }
 }
 
 /// A checkpoint that is to be copied to the store.
@@ -141,7 +153,7 @@ impl View {
     pub(super) fn commit(
         &mut self,
         manifest: &Arc<Manifest>,
-        output: Vec<Committable>,
+        output: ViewOutput,
         held: Option<&HeldHead>,
     ) -> impl Future<Output = Result<()>> + Send + use<> {
         let Triggered { tick, is_restless, .. } = self.triggered;
@@ -155,10 +167,12 @@ impl View {
             let shares = divided
                 .filter(|source| source.splits.len() > 1)
                 .try_for_each(|source| check_shares(&source.splits));
-            job.commit_when(async move {
+            job.commit_with_errors(async move {
                 shares?;
-                let parts = changes_of(output, &plan, &timeline).await?;
-                Ok(ViewCommit { tick, number, manifest: json?.into(), parts, is_restless })
+                let parts = changes_of(output.rows, &plan, &timeline).await?;
+                let commit =
+                    ViewCommit { tick, number, manifest: json?.into(), parts, is_restless };
+                Ok((commit, errors_of(&output.errors)?))
             })
         });
         if let Some(earlier) = self.manifest.replace(Arc::clone(manifest)) {
@@ -233,4 +247,16 @@ async fn changes_of(
     }
     let rows = timeline.latest(plan.relation.url())?;
     Box::pin(timeline.resolve_upserts(&rows, parts)).await
+}
+
+/// Sums the committables of the sink of a view's errors.
+fn errors_of(output: &[Committable]) -> Result<ErrorChanges> {
+    let mut sum = ErrorChanges::default();
+    for Committable(json) in output {
+        let changes: ErrorChanges = serde_json::from_str(json)
+            .map_err(|error| Error::unreadable("the errors of a view", error))?;
+        sum.parts.extend(changes.parts);
+        sum.counts = sum.counts.after(changes.counts);
+    }
+    Ok(sum)
 }

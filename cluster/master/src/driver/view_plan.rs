@@ -18,6 +18,7 @@ const NO_SINK: OperatorId = OperatorId(0);
 
 /// The view that a job maintains.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(super) struct ViewPlan {
     pub(super) relation: Arc<Definition>,
     /// See [`ManagedSink::has_upserts`].
@@ -30,6 +31,7 @@ pub(super) struct ViewPlan {
     /// Whether it is a sink whose connector [notifies](Connector::notifies), and so takes each refresh.
     pub(super) notifies: bool,
     spec: ViewSpec,
+    skips_errors: bool,
 }
 
 impl ViewPlan {
@@ -67,13 +69,25 @@ impl ViewPlan {
         let ManagedSink { relation, has_upserts, is_external } = mark;
         let sink = if is_external { NO_SINK } else { sink };
         let notifies = is_external && named(connector).is_some_and(Connector::notifies);
-        Some(Self { relation, has_upserts, sink, ticked, has_timers, notifies, spec })
+        Some(Self {
+            relation,
+            has_upserts,
+            sink,
+            ticked,
+            has_timers,
+            notifies,
+            spec,
+            skips_errors: graph.errors_stage().is_some(),
+        })
     }
 
     /// Adds the view to the timeline, unless it is there.
     pub(super) async fn define(&self, opener: &Arc<Opener>) -> Result<Arc<Timeline>> {
         let timeline = opener.open().await?;
         Box::pin(timeline.define_view(&self.relation, self.spec.clone())).await?;
+        if self.skips_errors {
+            timeline.define_errors(self.relation.url()).await?;
+        }
         Ok(timeline)
     }
 

@@ -159,6 +159,8 @@ families! {
     Leader ["view"] {
         MATERIALIZED_VIEW_LAG_SECONDS = "materialized_view_lag_seconds":
             "Time since the rows of the materialized view were last current",
+        MATERIALIZED_VIEW_ERRORS = "materialized_view_errors":
+            "Rows that the materialized view leaves out because they fail",
     }
     Leader ["sink", "state"] {
         SINK_STATE = "sink_state": "1 if the sink is in this state, otherwise 0",

@@ -242,6 +242,7 @@ pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> R
         .map("settings", |view| view.settings.iter().map(|(key, value)| (&**key, &**value)))?
         .number("build_rows_read", &|view| view.build_rows_read.map(|rows| rows as i64))
         .number("build_rows_expected", &|view| view.build_rows_expected.map(|rows| rows as i64))
+        .number("error_count", &|view| Some(view.error_count as i64))
         .finish()
 }
 

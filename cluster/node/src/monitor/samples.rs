@@ -216,6 +216,7 @@ fn sample_views(views: &[ViewStatus], now_ms: TimestampMs, all: &mut Labelled<'_
         let own = &mut all.with(&[("view", &view.name)]);
         own.state(&families::MATERIALIZED_VIEW_STATE, &ViewStatus::STATES, view.state);
         own.lag(&families::MATERIALIZED_VIEW_LAG_SECONDS, view.lag_ms(now_ms));
+        own.count(&families::MATERIALIZED_VIEW_ERRORS, view.error_count);
     }
 }
 

@@ -113,6 +113,8 @@ struct View {
     /// When it needs its next tick.
     due: Option<Duration>,
     has_job: bool,
+    /// Whether the job of its only input writes it too, so that both complete each tick together.
+    is_companion: bool,
     /// Whether readers do not wait for it, because it has failed or is suspended.
     is_down: bool,
     is_restless: bool,
@@ -247,6 +249,7 @@ impl Schedule {
             forced: None,
             due: None,
             has_job: false,
+            is_companion: false,
             is_down: false,
             is_restless: false,
             wants_checkpoint: false,
@@ -254,6 +257,16 @@ impl Schedule {
             subscribers: 0,
             pauses_at: None,
         });
+    }
+
+    /// Notes that a view is written by the job of its only input.
+    pub(crate) fn make_companion(&mut self, id: RelationId) {
+        self.set_job(id, true, false);
+        self.view_mut(id).into_iter().for_each(|view| view.is_companion = true);
+    }
+
+    fn is_companion(&self, id: RelationId) -> bool {
+        self.view(id).is_some_and(|view| view.is_companion)
     }
 
     /// Turns a view into a table at the timestamp of a record, because its job has finished.
@@ -431,7 +444,8 @@ impl Schedule {
 
     /// Returns the views that read a relation.
     pub(crate) fn dependents(&self, id: RelationId) -> impl Iterator<Item = RelationId> {
-        self.relations.get(&id).into_iter().flat_map(|it| it.dependents.iter().copied())
+        let all = self.relations.get(&id).into_iter().flat_map(|it| it.dependents.iter().copied());
+        all.filter(|dependent| !self.is_companion(*dependent))
     }
 
     /// Returns whether a view's job takes ticks.

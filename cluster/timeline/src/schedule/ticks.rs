@@ -48,7 +48,25 @@ impl Schedule {
     }
 
     /// Completes the tick that a view is running. Its checkpoint is committed, or equals the last one.
+    /// The checkpoint of a companion precedes that of its view, which completes the tick for both.
     pub(crate) fn complete(&mut self, id: RelationId, at: Timestamp, outcome: Outcome) {
+        if !self.is_companion(id) {
+            self.complete_with_companion(id, at, outcome);
+        } else if let Some(relation) = self.relations.get_mut(&id).filter(|_| outcome.has_output) {
+            relation.changed = at.max(relation.since);
+        }
+    }
+
+    fn complete_with_companion(&mut self, id: RelationId, at: Timestamp, outcome: Outcome) {
+        self.complete_one(id, at, outcome);
+        let mut dependents =
+            self.relations.get(&id).into_iter().flat_map(|relation| &relation.dependents);
+        if let Some(&companion) = dependents.find(|dependent| self.is_companion(**dependent)) {
+            self.complete_one(companion, at, Outcome { has_output: false, is_restless: false });
+        }
+    }
+
+    fn complete_one(&mut self, id: RelationId, at: Timestamp, outcome: Outcome) {
         let Some(view) = self.view(id) else { return };
         let ends = view.shape.inputs.iter().map(|input| Some(self.span(*input, at)?.until));
         let until = ends.min().flatten().filter(|_| !view.shape.uses_clock).unwrap_or(at);
@@ -114,7 +132,7 @@ impl Schedule {
             }
             Step::Skip => {
                 let outcome = Outcome { has_output: false, is_restless: view.is_restless };
-                self.complete(id, at, outcome);
+                self.complete_with_companion(id, at, outcome);
             }
             Step::Run => {
                 (view.is_running, view.begun) = (true, at);
@@ -138,7 +156,7 @@ impl Schedule {
         let (mut is_ready, mut has_changes) = (true, false);
         for input in &view.shape.inputs {
             if let Some(span) = self.span(*input, at) {
-                has_changes |= Some(span.changed) > view.at;
+                has_changes |= !view.is_companion && Some(span.changed) > view.at;
             } else {
                 self.view(*input).filter(|input| input.queue.contains(&at))?;
                 is_ready = false;

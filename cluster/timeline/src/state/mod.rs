@@ -104,12 +104,16 @@ impl State {
         let Some(view) = stored.view.as_ref().filter(|view| !view.inputs.is_empty()) else {
             return;
         };
+        let is_companion = view.inputs.iter().any(|input| input.following == Following::Ticks);
         let inputs = view.inputs.iter().map(|input| self.current(input.relation.url()));
         let inputs: Option<Vec<_>> = inputs.map(|input| Some(input?.id)).collect();
         let (id, at) = (*id, stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at));
         let (period, uses_clock) = (Duration::from_millis(view.period_ms), view.uses_clock);
         let inputs = inputs.unwrap_or_else(|| vec![self.missing_input()]);
         self.schedule.make_view(id, ViewShape { inputs, period, uses_clock }, at);
+        if is_companion {
+            self.schedule.make_companion(id);
+        }
         self.count_subscribers(url);
         self.check_inputs(id);
     }
@@ -295,8 +299,8 @@ impl State {
     fn check_inputs(&mut self, id: RelationId) {
         let Some(Relation { stored, handle, .. }) = self.by_id(id) else { return };
         let at = stored.checkpoint.as_ref().map_or(Timestamp::MAX, |checkpoint| checkpoint.at);
-        let mut inputs = stored.view.iter().flat_map(|view| &view.inputs);
-        let lost = inputs.find(|input| {
+        let inputs = stored.view.iter().flat_map(|view| &view.inputs);
+        let lost = inputs.filter(|input| input.following != Following::Ticks).find(|input| {
             let current = self.current(input.relation.url());
             let known = match current.and_then(|it| it.stored.predecessor_at(at)) {
                 Some(predecessor) => self.relations.get(&predecessor.url),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
+use rainstorm_core::connector::view_errors;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_relation::{Change, Files, Part};
 use serde::{Deserialize, Serialize};
@@ -311,6 +312,10 @@ impl Stored {
     /// Returns whether an entry has no effect, because the relation has ended.
     pub(super) fn ignores(&self, entry: &Entry) -> bool {
         match entry {
+            // A statement and a job may both define the errors of a view.
+            Entry::View { .. } if view_errors::view_url(self.definition.url()).is_some() => {
+                self.view.is_some()
+            }
             Entry::Checkpoint { .. } | Entry::View { .. } | Entry::Switch { .. } => {
                 self.ended.is_some() && self.view.is_some()
             }

@@ -62,6 +62,8 @@ mod shared;
 pub mod timeline;
 #[doc(hidden)]
 pub mod upstream;
+#[doc(hidden)]
+pub mod view_errors;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

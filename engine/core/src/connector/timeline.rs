@@ -79,7 +79,9 @@ pub fn is_managed_directory(url: &str) -> bool {
         [12, 32].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
     match parts[..] {
-        ["view", name, id, build] if is_name(name) && is_id(id) && is_number(build) => true,
+        ["view" | "errors", name, id, build] if is_name(name) && is_id(id) && is_number(build) => {
+            true
+        }
         [name, run, line, column] => {
             is_name(name) && is_id(run) && is_number(line) && is_number(column)
         }
@@ -196,6 +198,8 @@ pub enum Following {
     /// The lines of its files, which have every version of a row. The view is rebuilt after rows have been
     /// removed from them.
     Versions,
+    /// Only its ticks. The reader is the relation of that view's errors, and is written by that view's job.
+    Ticks,
 }
 
 /// What a scan reads of a managed relation.

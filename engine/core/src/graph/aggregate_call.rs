@@ -150,3 +150,16 @@ fn unguarded<'a>(
         _ => argument,
     }
 }
+
+/// An aggregate that a view has gained with `KEEP STATE`, and that therefore lacks the earlier rows.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LateAggregate {
+    /// The id of its operator.
+    pub operator: u64,
+    /// Its index in the operator's output.
+    pub column: usize,
+    /// It covers the rows that the view has read since this time.
+    pub since_ms: i64,
+}

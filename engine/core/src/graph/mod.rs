@@ -34,7 +34,7 @@ use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::aggregate_call::AggregateCall;
 #[doc(hidden)]
-pub use self::aggregate_call::PreparedCall;
+pub use self::aggregate_call::{LateAggregate, PreparedCall};
 pub use self::change_sources::CONTROL_COLUMNS;
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};

@@ -11,8 +11,8 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::Column;
 
 use super::{
-    ChangelogMode, Edge, JobGraph, OperatorNode, OperatorSpec, Partitioning, PatternTime, SinkSpec,
-    SourceSpec, Stage, WindowSpec,
+    ChangelogMode, CollectErrorsSpec, Edge, JobGraph, OperatorNode, OperatorSpec, Partitioning,
+    PatternTime, SinkSpec, SourceSpec, Stage, WindowSpec,
 };
 use crate::{Error, OperatorId, Result, StageId};
 
@@ -107,6 +107,8 @@ pub enum SideOutput {
     Unwritable,
     /// The rows on which a Python function raises an exception.
     Failed,
+    /// The rows that a view with `ON ERROR SKIP` leaves out.
+    Skipped,
 }
 
 impl SideOutput {
@@ -118,6 +120,7 @@ impl SideOutput {
             Self::Late => "late",
             Self::Unwritable => "unwritable",
             Self::Failed => "failed",
+            Self::Skipped => "skipped",
         }
     }
 }
@@ -127,8 +130,13 @@ impl Edge {
     #[must_use]
     pub fn side_output(&self) -> Option<SideOutput> {
         let name = self.schema.metadata().get(SIDE_OUTPUT_KEY)?;
-        let all =
-            [SideOutput::Rejected, SideOutput::Late, SideOutput::Unwritable, SideOutput::Failed];
+        let all = [
+            SideOutput::Rejected,
+            SideOutput::Late,
+            SideOutput::Unwritable,
+            SideOutput::Failed,
+            SideOutput::Skipped,
+        ];
         all.into_iter().find(|kind| kind.name() == name)
     }
 }
@@ -136,6 +144,43 @@ impl Edge {
 impl JobGraph {
     /// Appends a stage that writes these side outputs of other stages to a dead-letter table.
     pub fn add_dead_letter_stage(&mut self, sink: SinkSpec, inputs: &[(StageId, SideOutput)]) {
+        self.add_side_stage(None, sink, inputs);
+    }
+
+    /// Makes a view skip the rows that fail, and appends the stage that writes them to `sink`. The table of
+    /// a lookup join is read past barriers, so its stages cannot take part.
+    #[doc(hidden)]
+    pub fn add_errors_stage(&mut self, spec: CollectErrorsSpec, sink: SinkSpec) {
+        let stages = self.stages.iter().map(|stage| stage.id);
+        let inputs: Vec<_> = stages
+            .filter(|id| !self.is_dead_letter_stage(*id) && !self.is_table_of_lookup(*id))
+            .map(|id| (id, SideOutput::Skipped))
+            .collect();
+        let collector = OperatorNode {
+            id: OperatorId(0),
+            spec: OperatorSpec::CollectErrors(spec),
+            inputs: vec![CollectErrorsSpec::input()],
+            output: CollectErrorsSpec::output(),
+        };
+        self.add_side_stage(Some(collector), sink, &inputs);
+    }
+
+    /// Returns the stage that writes the errors of a view, if the job has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn errors_stage(&self) -> Option<&Stage> {
+        let edge =
+            self.edges.iter().find(|edge| edge.side_output() == Some(SideOutput::Skipped))?;
+        Some(self.stage(edge.to))
+    }
+
+    fn add_side_stage(
+        &mut self,
+        operator: Option<OperatorNode>,
+        sink: SinkSpec,
+        inputs: &[(StageId, SideOutput)],
+    ) {
+        let fields = operator.as_ref().map_or(&sink.schema, |node| &node.inputs[0]).fields();
         let id = StageId(self.stages.len() as u32);
         for (from, kind) in inputs {
             let mark = HashMap::from([(SIDE_OUTPUT_KEY.to_owned(), kind.name().to_owned())]);
@@ -144,12 +189,12 @@ impl JobGraph {
                 to: id,
                 port: 0,
                 partitioning: Partitioning::RoundRobin,
-                schema: Arc::new(Schema::new_with_metadata(sink.schema.fields().clone(), mark)),
+                schema: Arc::new(Schema::new_with_metadata(fields.clone(), mark)),
                 changelog: ChangelogMode::AppendOnly,
             });
         }
-        let sink = Some(sink);
-        self.stages.push(Stage { id, parallelism: 1, source: None, chain: Vec::new(), sink });
+        let chain = Vec::from_iter(operator);
+        self.stages.push(Stage { id, parallelism: 1, source: None, chain, sink: Some(sink) });
     }
 
     /// Returns the side edges that leave a stage, with their kinds.

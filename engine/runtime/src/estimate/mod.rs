@@ -66,6 +66,11 @@ pub fn estimate(nodes: &[Node<'_>], samples: &BTreeMap<OperatorId, Sample>) -> E
             NodeKind::Source(source) => samples
                 .get(&source.id)
                 .and_then(|sample| Flow::of_input(flows.len(), &source.schema, sample).ok()),
+            NodeKind::Operator(operator)
+                if matches!(operator.spec, OperatorSpec::CollectErrors(_)) =>
+            {
+                None
+            }
             NodeKind::Operator(operator) => {
                 let stores_rows = node.is_checkpointed() && delta_join.is_none();
                 // An expression may fail on a sampled row. The build would report that.

@@ -4,6 +4,7 @@ use rainstorm_core::Result;
 use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::changelog::collect_errors::CollectErrors;
 use super::changelog::complete::ChangelogComplete;
 use super::changelog::drop_update_before::DropUpdateBefore;
 use super::changelog::net_changes::NetChanges;
@@ -24,6 +25,7 @@ use super::rank::materialize::Materialize;
 use super::rank::sort::Sort;
 use super::rank::temporal_sort::TemporalSort;
 use super::rank::top_n::TopN;
+use super::recursion::Recursion;
 use super::stateless::adapter::TransformOperator;
 use super::stateless::changelog_encode::ChangelogEncode;
 use super::stateless::convert_watermark::ConvertWatermark;
@@ -108,6 +110,8 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::ChangelogComplete(spec) => Box::new(ChangelogComplete::new(*spec, node)?),
         OperatorSpec::ReplaceWatermark(spec) => Box::new(ReplaceWatermark::new(spec)),
         OperatorSpec::PythonCall(spec) => Box::new(PythonCall::new(spec, node)),
+        OperatorSpec::CollectErrors(spec) => Box::new(CollectErrors::new(*spec)?),
+        OperatorSpec::Recursion(spec) => Box::new(Recursion::new(spec, node, context, build)?),
         OperatorSpec::NetChanges(spec) => Box::new(NetChanges::new(spec, node)?),
     })
 }

@@ -3,13 +3,16 @@
 //! The changes of one moment take different paths through a job, so an operator may see a new row
 //! beside an old maximum. If such a row fails, it waits here for its retraction. The task fails if a
 //! row still waits at a barrier, so checkpoints never contain one.
+//!
+//! In a view with `ON ERROR SKIP` no row waits. The task sends it to the view's `CollectErrors` instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::datatypes::{FieldRef, SchemaRef};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::error::DataFusionError;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, Column, IsNotNullExpr, IsNullExpr, Literal, NotExpr,
@@ -25,6 +28,7 @@ const ERROR_BYTES: usize = 512;
 /// A message shows this many columns of a row, and this many characters of each value.
 const SHOWN_COLUMNS: usize = 16;
 const SHOWN_CHARS: usize = 40;
+pub(crate) const SKIP_HINT: &str = "with ON ERROR SKIP, the view leaves out such rows";
 
 /// What an operator does if an expression fails on a row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -36,12 +40,18 @@ pub(crate) enum OnFailure {
     NameRow,
     /// It continues without the row, which waits for its retraction.
     Wait,
+    /// It continues without the row, and reports it. The error `expires` if no retraction can remove it.
+    Skip { expires: bool },
 }
 
 /// The errors that one operator has put off.
 #[derive(Default)]
 pub(crate) struct Failures {
     pub(crate) policy: OnFailure,
+    /// Whether an error says that `ON ERROR SKIP` would avoid it.
+    pub(crate) suggests_skipping: bool,
+    /// The rows that the task has yet to report.
+    pub(crate) skipped: Vec<SkippedRow>,
     /// One non-empty set for each type of row. The two inputs of a join may differ in it.
     rows: Vec<WaitingRows>,
     /// Present while the operator holds its results back, because one of them cannot be computed.
@@ -49,6 +59,16 @@ pub(crate) struct Failures {
     may_retry: bool,
     /// The sum of all [waits](Self::wait).
     now: Duration,
+}
+
+/// The insertion or the retraction of a row or a group that is left out.
+pub(crate) struct SkippedRow {
+    pub(crate) row: RecordBatch,
+    /// Its signed multiplicity.
+    pub(crate) copies: i64,
+    /// `None` only for a retraction.
+    pub(crate) error: Option<Error>,
+    pub(crate) expires: bool,
 }
 
 struct Failure {
@@ -134,6 +154,38 @@ impl Failures {
         self.policy != OnFailure::Fail && matches!(error, Error::Compute { .. })
     }
 
+    /// Returns whether failing rows are left out permanently.
+    pub(crate) fn skips(&self) -> bool {
+        matches!(self.policy, OnFailure::Skip { .. })
+    }
+
+    /// Reports the key of a group whose result fails.
+    pub(crate) fn skip_group(&mut self, key: RecordBatch, error: Error) {
+        self.skipped.push(SkippedRow { row: key, copies: 1, error: Some(error), expires: false });
+    }
+
+    /// Retracts the error of a row or a group that has been skipped.
+    pub(crate) fn retract_skipped(&mut self, row: RecordBatch) {
+        self.skipped.push(SkippedRow { row, copies: -1, error: None, expires: false });
+    }
+
+    /// Completes the error of a row or a group with its values, and with the clause that would skip it.
+    pub(crate) fn explained(
+        &self,
+        error: Error,
+        noun: &str,
+        fields: &[FieldRef],
+        columns: &[ArrayRef],
+    ) -> Error {
+        match naming(error, noun, fields, columns) {
+            Error::Compute { context, source } if self.suggests_skipping => Error::compute(
+                context,
+                DataFusionError::Execution(format!("{source}; {SKIP_HINT}")),
+            ),
+            error => error,
+        }
+    }
+
     /// Decrements the multiplicity of a failed row. Returns `false` if the row has not failed.
     ///
     /// # Errors
@@ -159,13 +211,22 @@ impl Failures {
     /// # Errors
     /// The error with the row's values, unless the row can wait.
     pub(crate) fn add(&mut self, row: &Batch, copies: Option<i64>, error: Error) -> Result<()> {
+        if let (OnFailure::Skip { expires }, Some(copies)) = (self.policy, copies) {
+            self.skipped.push(SkippedRow {
+                row: row.rows().clone(),
+                copies,
+                error: Some(error),
+                expires,
+            });
+            return Ok(());
+        }
         let (schema, columns) = (row.schema(), row.rows().columns());
         let copies = copies.filter(|_| self.policy == OnFailure::Wait);
         let known = self.rows.iter().position(|waiting| waiting.has_types_of(columns));
         let waiting =
             known.map(|it| self.rows.swap_remove(it)).or_else(|| WaitingRows::new(&schema));
         let (Some(copies), Some(mut waiting)) = (copies, waiting) else {
-            return Err(naming(error, "row", schema.fields(), columns));
+            return Err(self.explained(error, "row", schema.fields(), columns));
         };
         let id = waiting.id_of(columns)?;
         let failure = Failure { error, since: self.now };
@@ -218,7 +279,12 @@ impl Failures {
         for waiting in &self.rows {
             if let Some((id, (_, failure))) = waiting.by_id.iter().find(|(_, row)| is_due(&row.1)) {
                 let row = waiting.table.keys(&[*id])?;
-                return Err(naming(failure.error.clone(), "row", waiting.schema.fields(), &row));
+                return Err(self.explained(
+                    failure.error.clone(),
+                    "row",
+                    waiting.schema.fields(),
+                    &row,
+                ));
             }
         }
         self.result.as_ref().filter(|it| is_due(it)).map_or(Ok(()), |it| Err(it.error.clone()))
@@ -252,7 +318,7 @@ impl WaitingRows {
 }
 
 /// Adds the first values of `columns` to an error's message, as in `for the row (id = 7, n = 0)`.
-pub(crate) fn naming(error: Error, noun: &str, fields: &[FieldRef], columns: &[ArrayRef]) -> Error {
+fn naming(error: Error, noun: &str, fields: &[FieldRef], columns: &[ArrayRef]) -> Error {
     let Error::Compute { context, source } = &error else { return error };
     let pairs = fields.iter().zip(columns).take(SHOWN_COLUMNS);
     let mut values: Vec<String> =
@@ -279,7 +345,8 @@ fn shown(column: &ArrayRef) -> String {
 
 /// Returns false if an expression succeeds on every row, because it only compares columns and
 /// constants.
-pub(crate) fn can_fail(expr: &PhysicalExprRef) -> bool {
+#[doc(hidden)]
+pub fn can_fail(expr: &PhysicalExprRef) -> bool {
     let is_total = expr.downcast_ref::<Column>().is_some()
         || expr.downcast_ref::<Literal>().is_some()
         || expr.downcast_ref::<IsNullExpr>().is_some()

@@ -9,7 +9,8 @@
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter, CollectErrors |
+//! | `recursion` | Recursion |
 //!
 //! `spilling` wraps a keyed operator, so that its state may exceed the memory budget. `failures`
 //! holds the rows on which an expression has failed, until they are retracted.
@@ -27,6 +28,7 @@ mod output;
 mod over;
 mod pattern;
 mod rank;
+mod recursion;
 mod spilling;
 mod stateless;
 pub(crate) mod takeover;
@@ -46,6 +48,9 @@ use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
+pub(crate) use changelog::collect_errors::skipped_rows;
+#[doc(hidden)]
+pub use failures::can_fail;
 pub(crate) use join::delta_join::DeltaJoin;
 pub(crate) use join::probe::match_counts::MatchCounts;
 pub use output::Output;

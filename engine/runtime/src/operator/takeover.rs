@@ -2,20 +2,83 @@
 
 use std::sync::Arc;
 
-use arrow::array::{AsArray as _, Int8Array, RecordBatch, UInt32Array};
+use arrow::array::{ArrayRef, AsArray as _, Int8Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{Int32Type, SchemaRef};
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+use rainstorm_core::graph::{
+    AggregateCall, ChangelogMode, OperatorNode, OperatorSpec, WindowAggregateSpec,
+};
 use rainstorm_core::{Error, Result};
 
 use super::aggregate::accumulators::column;
 use super::aggregate::call::Aggregate;
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::changelog::collect_errors::CollectErrors;
+use super::window::partial_groups::empty_slice;
 use super::{Operator as _, OperatorContext, Output};
-use crate::state::{ColumnSelection, StateReader, StoredInput};
+use crate::state::{ColumnSelection, StateReader, StoredInput, Takeover};
 
 /// The columns of the state of an aggregation before its keys.
 const LEADING_COLUMNS: usize = 2;
+
+/// An aggregation with or without a window.
+struct Aggregation<'a> {
+    table: &'static str,
+    input: &'a SchemaRef,
+    keys: usize,
+    calls: &'a [AggregateCall],
+    /// `None` with a window.
+    mode: Option<ChangelogMode>,
+}
+
+impl<'a> Aggregation<'a> {
+    fn of(node: &'a OperatorNode) -> Result<Self> {
+        let windowed = |spec: &'a WindowAggregateSpec, input| Self {
+            table: "slices",
+            input,
+            keys: spec.keys.len(),
+            calls: &spec.aggregates,
+            mode: None,
+        };
+        let input = &node.inputs[0];
+        match &node.spec {
+            OperatorSpec::GroupAggregate(spec) => Ok(Self {
+                table: "groups",
+                input,
+                keys: spec.keys.len(),
+                calls: &spec.aggregates,
+                mode: Some(spec.input),
+            }),
+            OperatorSpec::WindowAggregate(spec) => Ok(windowed(spec, input)),
+            OperatorSpec::FinalWindowAggregate(spec) => Ok(windowed(&spec.whole, &spec.rows)),
+            _ => Err(Error::Internal("the operator has no aggregates".to_owned())),
+        }
+    }
+
+    /// Returns the first state column of each aggregate, and then the end of the last.
+    fn state_starts(&self) -> Result<Vec<usize>> {
+        let mut starts = vec![LEADING_COLUMNS + self.keys];
+        for call in self.calls {
+            let aggregate = Arc::new(Aggregate::new(call, self.input)?);
+            let width = match self.mode {
+                Some(mode) => column(call, &aggregate, self.input, mode)?.state_columns(),
+                None => aggregate.state_columns(),
+            };
+            starts.push(starts[starts.len() - 1] + width);
+        }
+        Ok(starts)
+    }
+
+    /// Returns the state of an aggregate for one group without rows.
+    fn empty_state(&self, index: usize) -> Result<Vec<ArrayRef>> {
+        let call = &self.calls[index];
+        let aggregate = Arc::new(Aggregate::new(call, self.input)?);
+        let Some(mode) = self.mode else { return empty_slice(call, &aggregate, self.input) };
+        let mut groups = column(call, &aggregate, self.input, mode)?;
+        groups.grow(1);
+        groups.state(&[0])
+    }
+}
 
 /// Returns the state table of an aggregation, and the columns that it has with only the `kept`
 /// aggregates, in their order.
@@ -27,26 +90,25 @@ pub fn state_of_aggregates(
     node: &OperatorNode,
     kept: &[usize],
 ) -> Result<(String, ColumnSelection)> {
-    let input = &node.inputs[0];
-    let (table, keys, calls, mode) = match &node.spec {
-        OperatorSpec::GroupAggregate(it) => ("groups", &it.keys, &it.aggregates, Some(it.input)),
-        OperatorSpec::WindowAggregate(it) => ("slices", &it.keys, &it.aggregates, None),
-        _ => return Err(Error::Internal("the operator has no aggregates".to_owned())),
-    };
-    let mut starts = vec![LEADING_COLUMNS + keys.len()];
-    for call in calls {
-        let aggregate = Arc::new(Aggregate::new(call, input)?);
-        let width = match mode {
-            Some(mode) => column(call, &aggregate, input, mode)?.state_columns(),
-            None => aggregate.state_columns(),
-        };
-        starts.push(starts[starts.len() - 1] + width);
-    }
+    let aggregation = Aggregation::of(node)?;
+    let starts = aggregation.state_starts()?;
     let states = kept.iter().flat_map(|call| starts[*call]..starts[call + 1]);
     // The list of a group's rows depends on all arguments, so it is left out.
     let selection =
         ColumnSelection { columns: (0..starts[0]).chain(states).collect(), rest: usize::MAX };
-    Ok((table.to_owned(), selection))
+    Ok((aggregation.table.to_owned(), selection))
+}
+
+/// Looks for the instruction to take over another operator's state. The stored groups then get the state of
+/// an empty group for each new aggregate.
+pub(crate) fn begin(state: &mut StateReader, node: &OperatorNode) -> Result<Option<Arc<Takeover>>> {
+    let takeover = state.begin_takeover()?;
+    for call in takeover.iter().flat_map(|takeover| &takeover.new_aggregates) {
+        let aggregation = Aggregation::of(node)?;
+        let start = aggregation.state_starts()?[*call];
+        state.add_constants((start..).zip(aggregation.empty_state(*call)?));
+    }
+    Ok(takeover)
 }
 
 /// Returns the results that an aggregation has emitted for the groups in a piece of its state.
@@ -55,12 +117,20 @@ pub(crate) fn results_in(
     node: &OperatorNode,
     context: &OperatorContext,
 ) -> Result<Vec<Batch>> {
-    let OperatorSpec::GroupAggregate(spec) = &node.spec else {
-        return Err(Error::Internal("only an aggregation can repeat its results".to_owned()));
-    };
-    let (mut groups, mut output) = (GroupAggregate::new(spec, node, context)?, Output::default());
-    groups.restore(piece)?;
-    groups.repeat_results(&mut output)?;
+    let mut output = Output::default();
+    match &node.spec {
+        OperatorSpec::GroupAggregate(spec) => {
+            let mut groups = GroupAggregate::new(spec, node, context)?;
+            groups.restore(piece)?;
+            groups.repeat_results(&mut output)?;
+        }
+        OperatorSpec::CollectErrors(spec) => {
+            let mut errors = CollectErrors::new(*spec)?;
+            errors.restore(piece)?;
+            errors.repeat_results(&mut output)?;
+        }
+        _ => return Err(Error::Internal("the operator cannot repeat its results".to_owned())),
+    }
     Ok(output.drain().collect())
 }
 

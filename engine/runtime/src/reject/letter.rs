@@ -121,8 +121,7 @@ pub(crate) fn letters_of(
     rows: &RecordBatch,
     reason: &str,
 ) -> Result<Vec<DeadLetter>> {
-    let lines = json_text(rows).or_else(|_| json_text(&with_printed_columns(rows)?));
-    let lines = lines.map_err(|error| Error::compute("write dead letters as JSON", error))?;
+    let lines = json_lines(rows)?;
     let letter = |line: &[u8]| DeadLetter {
         position: None,
         reason: reason.to_owned(),
@@ -130,6 +129,15 @@ pub(crate) fn letters_of(
         operator: Some(operator),
     };
     Ok(lines.split(|byte| *byte == b'\n').take(rows.num_rows()).map(letter).collect())
+}
+
+/// Writes each row as a JSON object on a line.
+///
+/// # Errors
+/// `Compute` if a value cannot be printed.
+pub(crate) fn json_lines(rows: &RecordBatch) -> Result<Vec<u8>> {
+    let lines = json_text(rows).or_else(|_| json_text(&with_printed_columns(rows)?));
+    lines.map_err(|error| Error::compute("write rows as JSON", error))
 }
 
 /// Replaces the columns that JSON cannot hold with their text.

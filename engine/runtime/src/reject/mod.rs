@@ -10,6 +10,6 @@ mod row_filter;
 pub use self::letter::check_column;
 #[doc(hidden)]
 pub use self::letter::unwritable_rows;
-pub(crate) use self::letter::{DeadLetter, late_letters, letter_rows, letters_of};
+pub(crate) use self::letter::{DeadLetter, json_lines, late_letters, letter_rows, letters_of};
 pub(crate) use self::log::RejectionLog;
 pub(crate) use self::row_filter::RowFilter;

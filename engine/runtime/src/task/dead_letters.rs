@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use rainstorm_core::Result;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{JobGraph, SideOutput, Stage};
 use rainstorm_core::time::ClockRef;
+use rainstorm_core::{Error, Result};
 
 use super::Task;
 use super::exchange::writer::{Control, EdgeWriter, FlushWhen};
@@ -27,6 +28,14 @@ struct SideEdge {
     source: String,
     schema: SchemaRef,
     writer: EdgeWriter,
+}
+
+impl SideEdge {
+    async fn write(&mut self, rows: RecordBatch, clock: &ClockRef) -> Result<()> {
+        let now = clock.instant();
+        self.writer.write(&Batch::insert(rows), now).await?;
+        self.writer.flush(FlushWhen::WaitingSince(now)).await
+    }
 }
 
 impl DeadLetterOutput {
@@ -62,10 +71,24 @@ impl DeadLetterOutput {
         while !rest.is_empty() {
             let (first, later) = rest.split_at(batch_length(rest));
             let rows = letter_rows(&edge.schema, kind, &edge.source, first, self.clock.now_ms())?;
-            let now = self.clock.instant();
-            edge.writer.write(&Batch::insert(rows), now).await?;
-            edge.writer.flush(FlushWhen::WaitingSince(now)).await?;
+            edge.write(rows, &self.clock).await?;
             rest = later;
+        }
+        Ok(())
+    }
+
+    /// Sends the rows that a view has skipped.
+    pub(super) async fn send_skipped(&mut self, batches: Vec<RecordBatch>) -> Result<()> {
+        let Some(edge) = self.edges.iter_mut().find(|edge| edge.kind == SideOutput::Skipped) else {
+            return Ok(());
+        };
+        for rows in batches {
+            let rows = rows.with_schema(Arc::clone(&edge.schema));
+            edge.write(
+                rows.map_err(|error| Error::compute("send skipped rows", error))?,
+                &self.clock,
+            )
+            .await?;
         }
         Ok(())
     }

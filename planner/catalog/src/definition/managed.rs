@@ -6,7 +6,7 @@ use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::timeline::{
     DIRECTORY, Definition, ManagedScan, Reads, is_managed_directory,
 };
-use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, view_errors};
 use rainstorm_core::format::message::MessageFormat;
 use rainstorm_core::format::message_format;
 use rainstorm_core::graph::ScanRequest;
@@ -25,6 +25,9 @@ impl TableDefinition {
             return Some(mark.relation);
         }
         let path = self.options.get("path")?;
+        if view_errors::view_url(path).is_some() {
+            return self.managed_errors().map(Arc::new);
+        }
         if self.implementation()?.log_directory().is_some() {
             return Some(Arc::new(self.as_log(path)));
         }
@@ -85,6 +88,12 @@ impl TableDefinition {
     /// Returns a table whose scan reads the rows of a relation, with any hidden key.
     #[must_use]
     pub fn of_rows(relation: &Arc<Definition>) -> Self {
+        Self { temporary: true, ..Self::declaring(relation) }
+            .marked(Arc::clone(relation), Reads::Rows)
+    }
+
+    /// Returns a table with the columns, the key and the options of a relation.
+    pub(crate) fn declaring(relation: &Definition) -> Self {
         let fields = relation.schema.fields();
         let names =
             |columns: &[usize]| columns.iter().map(|it| fields[*it].name().clone()).collect();
@@ -92,17 +101,15 @@ impl TableDefinition {
             nullable: field.is_nullable(),
             ..undeclared(field.name(), field.data_type().clone())
         });
-        let table = Self {
+        Self {
             name: relation.name.clone(),
             columns: columns.collect(),
             primary_key: names(&relation.key),
             partitioned_by: names(&relation.partition_by),
             connector: DEFAULT_CONNECTOR.to_owned(),
             options: relation.options.clone(),
-            temporary: true,
             ..Self::default()
-        };
-        table.marked(Arc::clone(relation), Reads::Rows)
+        }
     }
 
     /// Returns the table with the mark of its scan. Unless that reads lines, the table has plain rows.

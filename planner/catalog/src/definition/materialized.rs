@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions};
+use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions, view_errors};
+use rainstorm_core::graph::LateAggregate;
 use serde::{Deserialize, Serialize};
 
 use super::{Draft, ExternalTables, NextLayout, TableDefinition, TableKind, undeclared};
@@ -62,8 +63,12 @@ impl MaterializedView {
         names.filter(|name| *name == from).for_each(|name| to.clone_into(name));
         record.select = rewrite(&record.select)?;
         table.rewrite_next_layout(&rewrite)?;
-        if let Some(mut target) = table.sink_target().filter(|target| target.input == from) {
-            to.clone_into(&mut target.input);
+        if let Some(mut target) = table.sink_target() {
+            if target.input == from {
+                to.clone_into(&mut target.input);
+            } else if view_errors::view_name(&target.input) == Some(from) {
+                target.input = view_errors::name_for(to);
+            }
             table.set_sink_target(&target);
         }
         table.change_view(|view| {
@@ -98,6 +103,12 @@ pub struct ViewDetails {
     /// The columns that it has found in the tables of external catalogs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub external_tables: ExternalTables,
+    /// The aggregates of its first build that lack earlier rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub late_aggregates: Vec<LateAggregate>,
+    /// The columns that depend on those, each with the time in milliseconds since which it covers all rows.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub late_columns: BTreeMap<String, i64>,
 }
 
 impl ViewDetails {
@@ -110,6 +121,8 @@ impl ViewDetails {
             renamed_inputs: Vec::new(),
             draft: None,
             external_tables: ExternalTables::new(),
+            late_aggregates: Vec::new(),
+            late_columns: BTreeMap::new(),
         }
     }
 }
@@ -239,7 +252,14 @@ impl TableDefinition {
         table.adopt_layout(&mut record, build);
         let served = record.build_name(build);
         table.options.insert("path".to_owned(), Materialization::directory_of(&served));
-        table.change_view(|view| view.record = record);
+        table.change_view(|view| {
+            view.record = record;
+            // A rebuild computes all aggregates from the same rows.
+            if build > 1 {
+                view.late_aggregates.clear();
+                view.late_columns.clear();
+            }
+        });
         table
     }
 

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod declarations;
+pub(crate) mod errors;
 mod external;
 mod layout;
 mod managed;

@@ -68,7 +68,8 @@ impl MaterializedView {
         let seconds = record.freshness().as_secs_f64();
         format!(
             "CREATE MATERIALIZED VIEW {name} ({names}){comment}\n\
-             FRESHNESS = INTERVAL '{seconds}' SECOND AS\n{query}"
+             FRESHNESS = INTERVAL '{seconds}' SECOND{} AS\n{query}",
+            record.on_error_sql()
         )
     }
 
@@ -76,7 +77,7 @@ impl MaterializedView {
         &self,
         SinkTarget { input, connector, options, key, is_key_declared, .. }: SinkTarget,
     ) -> String {
-        let (name, from) = (identifier_sql(&self.table.name), identifier_sql(&input));
+        let (name, from) = (identifier_sql(&self.table.name), crate::relation_sql(&input));
         let key = if is_key_declared {
             format!(" PRIMARY KEY ({})", names_sql(&key))
         } else {

@@ -3,6 +3,8 @@
 //! A *draft* is an ordinary view that names the view it is to replace. Applying it gives it that view's
 //! name. CREATE OR REPLACE builds a *transient* draft and applies it.
 
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use rainstorm_core::graph::LateAggregate;
 use serde::{Deserialize, Serialize};
 
 use super::TableDefinition;
@@ -26,6 +28,28 @@ impl TableDefinition {
 
     pub fn set_draft(&mut self, draft: Option<&Draft>) {
         self.change_view(|view| view.draft = draft.cloned());
+    }
+
+    /// Returns the aggregates that a view has gained with KEEP STATE.
+    pub fn late_aggregates(&self) -> &[LateAggregate] {
+        self.view().map_or(&[], |view| &view.late_aggregates)
+    }
+
+    /// Records those aggregates, and for each column that depends on one the time since which it covers all rows.
+    pub fn set_late_aggregates(&mut self, aggregates: &[LateAggregate], since_ms: &[Option<i64>]) {
+        let columns = self.columns.iter().zip(since_ms);
+        let columns =
+            columns.filter_map(|(column, since)| Some((column.name.clone(), (*since)?))).collect();
+        self.change_view(|view| {
+            view.late_aggregates = aggregates.to_vec();
+            view.late_columns = columns;
+        });
+    }
+
+    /// Says which rows a column of a view covers, unless it covers all.
+    pub fn coverage_of(&self, column: &str) -> Option<String> {
+        let since = timestamp_ms_to_datetime(*self.view()?.late_columns.get(column)?)?;
+        Some(format!("covers rows since {since} UTC"))
     }
 
     /// Returns the URL of the relation that its rows have replaced, if any.

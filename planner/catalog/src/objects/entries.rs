@@ -3,7 +3,7 @@
 //! The maps are persistent: a change copies only one path of their trees, and two versions are
 //! compared without visiting what they share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
@@ -18,12 +18,20 @@ pub(super) struct Entry<T> {
     pub(super) value: Arc<T>,
     pub(super) access: Arc<Access>,
     pub(super) mentions: Arc<[Mention]>,
+    /// An object that is computed from the value when it is first needed.
+    pub(super) derived: Arc<OnceLock<Option<T>>>,
 }
 
 impl<T> Clone for Entry<T> {
     fn clone(&self) -> Self {
         let (value, access) = (Arc::clone(&self.value), Arc::clone(&self.access));
-        Self { id: self.id, value, access, mentions: Arc::clone(&self.mentions) }
+        Self {
+            id: self.id,
+            value,
+            access,
+            mentions: Arc::clone(&self.mentions),
+            derived: Arc::clone(&self.derived),
+        }
     }
 }
 
@@ -130,7 +138,16 @@ impl<T> Entries<T> {
         let kept = self.exact(name).map(|known| (known.id, Arc::clone(&known.access)));
         let (id, access) = kept.unwrap_or((*next_id, Arc::default()));
         *next_id += 1;
-        self.insert(name, Entry { id, value: Arc::new(value), access, mentions: mentions.into() });
+        self.insert(
+            name,
+            Entry {
+                id,
+                value: Arc::new(value),
+                access,
+                mentions: mentions.into(),
+                derived: Arc::default(),
+            },
+        );
     }
 
     pub(super) fn rename(&mut self, name: &str, to: &str) {

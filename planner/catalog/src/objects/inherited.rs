@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
+use rainstorm_core::connector::view_errors;
 
 use super::Catalog;
 use crate::definition::{FunctionDefinition, Relation};
@@ -41,7 +42,7 @@ impl Inherited {
     pub fn relation(&self, name: &str) -> Option<&Relation> {
         let shared = self.0.as_ref()?;
         let relation = shared.catalog.relation(name)?;
-        lock(&shared.used).relations.insert(relation.name().to_owned());
+        lock(&shared.used).relations.insert(view_errors::object_name(relation.name()).to_owned());
         Some(relation)
     }
 

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 pub use self::changes::{Change, Difference, Namespace};
 pub use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
+use rainstorm_core::connector::view_errors;
+
 use self::entries::Entries;
 pub use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub use self::inherited::Inherited;
@@ -115,12 +117,18 @@ impl Catalog {
 
     /// Finds a table or view.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
-        self.relations.find(name).map(|(_, entry)| &*entry.value)
+        match view_errors::view_name(name) {
+            Some(view) => errors_in(self.relations.find(view)?.1),
+            None => self.relations.find(name).map(|(_, entry)| &*entry.value),
+        }
     }
 
     /// Finds a table or view by its exact name.
     pub fn exact_relation(&self, name: &str) -> Option<&Relation> {
-        self.relations.exact(name).map(|entry| &*entry.value)
+        match view_errors::view_name(name) {
+            Some(view) => errors_in(self.relations.exact(view)?),
+            None => self.relations.exact(name).map(|entry| &*entry.value),
+        }
     }
 
     /// Finds a function.
@@ -268,4 +276,10 @@ impl Catalog {
         let name = self.function(name)?.name.clone();
         self.functions.remove(&name).map(|entry| Arc::unwrap_or_clone(entry.value))
     }
+}
+
+/// Returns the errors of a materialized view.
+fn errors_in(entry: &entries::Entry<Relation>) -> Option<&Relation> {
+    let Relation::Table(view) = &*entry.value else { return None };
+    entry.derived.get_or_init(|| Some(Relation::Table(Arc::new(view.errors()?)))).as_ref()
 }

@@ -88,6 +88,11 @@ pub fn window_function(name: &ObjectName) -> Option<&'static str> {
     WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }
 
+/// Returns whether a table function is `ERRORS(view)`.
+pub fn is_errors_function(name: &ObjectName) -> bool {
+    matches!(name.0.as_slice(), [ObjectNamePart::Identifier(name)] if name.value.eq_ignore_ascii_case("errors"))
+}
+
 /// Visits each name that does not certainly mean a WITH query. If a name in FROM changes, its former
 /// last part becomes its alias.
 pub fn each_table(node: &mut impl VisitMut, visit: Visit<'_>) {
@@ -162,11 +167,11 @@ impl Tables<'_> {
         }
     }
 
-    /// Visits the table of a windowing function that is named without the word TABLE.
+    /// Visits the view of ERRORS, or the table of a windowing function without the word TABLE.
     fn call(&mut self, function: &ObjectName, arguments: &mut [FunctionArg]) {
         if let [FunctionArg::Unnamed(first) | FunctionArg::Named { arg: first, .. }, ..] = arguments
             && let FunctionArgExpr::Expr(table) = first
-            && window_function(function).is_some()
+            && (window_function(function).is_some() || is_errors_function(function))
         {
             self.argument(table);
         }

@@ -13,6 +13,7 @@ pub(super) mod over;
 mod parallelism;
 mod pattern;
 mod python;
+mod recursion;
 pub(super) mod scan;
 pub(super) mod session;
 pub(super) mod shared_source;

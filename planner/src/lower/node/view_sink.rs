@@ -85,7 +85,7 @@ fn is_generated(plan: &LogicalPlan, column: usize) -> bool {
 
 /// Returns whether each retraction equals a row of the node, and its derived keys hold. Another
 /// system's source of changes may break both, until an operator computes rows from its own state.
-fn is_exact(node: &Derived<'_>) -> bool {
+pub(super) fn is_exact(node: &Derived<'_>) -> bool {
     if node.properties.changes == ChangelogMode::AppendOnly {
         return true;
     }

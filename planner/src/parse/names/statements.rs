@@ -136,7 +136,9 @@ fn of_table_command(command: &mut TableCommand, visit: Visit<'_>) {
 
 fn of_view_command(command: &mut ViewCommand, visit: Visit<'_>) {
     match command {
-        ViewCommand::Create(create, _) => of_view(create, visit),
+        ViewCommand::Create(create, _) | ViewCommand::CreateOnError(create, ..) => {
+            of_view(create, visit);
+        }
         ViewCommand::Drop { view, .. } | ViewCommand::Alter(view, _) => {
             visit(&mut view.name, Place::Existing);
         }

@@ -14,6 +14,7 @@ mod schema;
 mod values;
 mod version;
 
+use rainstorm_core::connector::view_errors;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 pub(crate) use self::catalog::is_catalog_query;
@@ -35,6 +36,11 @@ use crate::error::SqlError;
 pub(super) fn without_redundant(
     tokens: Vec<TokenWithSpan>,
 ) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let is_reserved = |token: &&TokenWithSpan| matches!(&token.token, Token::Word(word) if view_errors::view_name(&word.value).is_some());
+    if let Some(name) = tokens.iter().find(is_reserved) {
+        return Err(crate::error::unsupported(name.span, "this name is reserved")
+            .with_help("write ERRORS(view)"));
+    }
     let mut tokens = qualified::unqualify(tokens)?.into_iter().peekable();
     let mut kept = Vec::with_capacity(tokens.len());
     while let Some(token) = tokens.next() {

@@ -51,6 +51,16 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
     (&["UNIQUE ( SELECT"], "the UNIQUE predicate", ""),
     (&["LANGUAGE PLPGSQL", "^ DO"], "PL/pgSQL", SQL_FUNCTIONS),
     (&["ON DUPLICATE KEY"], "ON DUPLICATE KEY UPDATE", "use ON CONFLICT … DO UPDATE"),
+    (
+        &[") CYCLE _ SET", ") CYCLE _ ,"],
+        "CYCLE in a recursive query",
+        "use UNION, or keep the path in an array",
+    ),
+    (
+        &["SEARCH DEPTH FIRST", "SEARCH BREADTH FIRST"],
+        "SEARCH in a recursive query",
+        "compute a path or a level, and sort by it",
+    ),
     (&["WHERE CURRENT OF"], "WHERE CURRENT OF", "compare the key"),
     (&["^ TABLE", "FROM ( TABLE", "AS TABLE"], "TABLE as a query", SELECT_ALL),
     (&["AS MULTISET <", "MULTISET [", "MULTISET ( SELECT"], "type MULTISET", USE_ARRAY),

@@ -8,7 +8,7 @@ use arrow::datatypes::Schema;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, cast, ident};
-use rainstorm_catalog::{MaterializedView, Relation, TableDefinition, TableKind};
+use rainstorm_catalog::{MaterializedView, Relation, TableDefinition, TableKind, relation_sql};
 use rainstorm_core::graph::{BatchQuery, SinkSpec, SinkTarget};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
@@ -151,7 +151,7 @@ impl ScriptPlanner<'_> {
         session.catalog.put_relation(Relation::Table(Arc::new(read)));
         session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
         let select = |from: &str| {
-            let text = format!("SELECT {} FROM {}", list(&table), identifier_sql(from));
+            let text = format!("SELECT {} FROM {}", list(&table), relation_sql(from));
             self.batch_query(&session, &self.resolved(&session, &text)?)
         };
         let queries = [select(&target.input)?, select(&table.name)?];

@@ -1,6 +1,7 @@
 //! The declaration of every setting: its key, type, default and description.
 
 pub(super) mod transaction;
+pub(super) mod view;
 
 /// The declaration of a setting. An empty default means that it is unset.
 pub(super) struct Key {
@@ -480,6 +481,10 @@ pub(super) const KEYS: &[Key] = &[
     transaction::LOCK_TIMEOUT,
     transaction::READ_ONLY,
     transaction::SIZE_LIMIT,
+    view::ERROR_LIMIT,
+    view::ERROR_RETENTION,
+    view::RECURSION_DEPTH,
+    view::RECURSION_MEMORY,
 ];
 
 /// The values that stand for "unset" in Flink, each with its key. They restore the default.

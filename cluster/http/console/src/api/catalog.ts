@@ -22,6 +22,7 @@ export interface Status {
   /** Only a view that is being built has these. */
   build_rows_read?: number | null;
   build_rows_expected?: number | null;
+  error_count?: number;
   job_id: string | null;
   error: string | null;
 }
@@ -49,7 +50,7 @@ const RELATIONS = `SELECT
     kind, connector, comment, owner, depends_on
   FROM rainstorm.relations WHERE kind <> 'system view' ORDER BY 1`;
 const VIEWS = `SELECT name, state, lag_ms, freshness_ms, job_id, error,
-    build_rows_read, build_rows_expected
+    build_rows_read, build_rows_expected, error_count
   FROM rainstorm.materialized_views`;
 
 export async function loadRelations(signal: AbortSignal): Promise<Relation[]> {

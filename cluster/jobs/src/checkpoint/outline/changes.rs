@@ -42,7 +42,8 @@ pub(crate) fn incompatible_changes(
         let Some(old) = old_parts.iter().find(|old| old.id == part.id) else { continue };
         changes.extend(changed_updates(old, part).or_else(|| changed_columns(old, part)));
     }
-    changes.extend(sinks.iter().filter_map(|sink| changed_output(&old_sinks, sink)));
+    let results = sinks.iter().filter(|sink| !sink.is_side_output);
+    changes.extend(results.filter_map(|sink| changed_output(&old_sinks, sink)));
     changes.dedup();
     changes
 }
@@ -85,7 +86,7 @@ fn unmatched(before: &[&Part], now: &[&Part]) -> Vec<String> {
     let lacking = |parts: &[&Part], part: &Part| parts.iter().all(|other| other.id != part.id);
     let mut removed: Vec<_> = before.iter().filter(|part| lacking(now, part)).collect();
     let (mut changes, mut downstream) = (Vec::new(), None);
-    for part in now.iter().filter(|part| lacking(before, part)) {
+    for part in now.iter().filter(|part| lacking(before, part) && !part.is_side_output) {
         let same_role = || removed.iter().enumerate().filter(|(_, old)| old.role == part.role);
         let closest = same_role().find(|(_, old)| old.title == part.title);
         let Some((place, old)) = closest.or_else(|| same_role().next()) else {
@@ -128,11 +129,10 @@ fn other_tables(before: &[&Part], now: &[&Part]) -> Vec<String> {
     let has_title = |parts: &[&Part], part: &Part| parts.iter().any(|it| it.title == part.title);
     let removed = before.iter().filter(|old| !has_id(now, old) && !has_title(now, old));
     let removed = removed.map(|old| format!("the INSERT into {} was removed", old.title));
-    let added =
-        now.iter().filter(|new| !has_id(before, new) && !new.is_dead_letter_sink).map(|new| {
-            let how = if has_title(before, new) { "reads other rows" } else { "is new" };
-            format!("the INSERT into {} {how}", new.title)
-        });
+    let added = now.iter().filter(|new| !has_id(before, new) && !new.is_side_output).map(|new| {
+        let how = if has_title(before, new) { "reads other rows" } else { "is new" };
+        format!("the INSERT into {} {how}", new.title)
+    });
     removed.chain(added).collect()
 }
 

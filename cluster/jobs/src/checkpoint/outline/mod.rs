@@ -55,9 +55,9 @@ pub(crate) struct Part {
     /// Its inputs that retract rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) updates: Vec<Updates>,
-    /// Whether it writes a dead-letter table. It is known only for the present query.
+    /// Whether it writes a dead-letter table or the errors of a view. It is known only for the present query.
     #[serde(skip)]
-    pub(crate) is_dead_letter_sink: bool,
+    pub(crate) is_side_output: bool,
 }
 
 /// The kind of a [`Part`].
@@ -104,6 +104,12 @@ impl Outline {
         let nodes = graph.dataflow();
         let ids =
             structural_ids(&nodes).into_iter().zip(release_0_1_0::ids(&nodes, &BTreeSet::new()));
+        let side_stages = graph.stages.iter().filter(|stage| graph.is_dead_letter_stage(stage.id));
+        let side_ids: Vec<_> = side_stages
+            .flat_map(|stage| {
+                stage.chain.iter().map(|node| node.id).chain(stage.sink.iter().map(|sink| sink.id))
+            })
+            .collect();
         let described = nodes.iter().zip(ids).zip(lineages(&nodes));
         let parts = described.filter(|((node, _), _)| node.is_checkpointed());
         let part = |((node, (structure, by_names)), ports): ((&Node<'_>, _), Vec<Vec<Lineage>>)| {
@@ -116,7 +122,7 @@ impl Outline {
                     NodeKind::Operator(operator) => stored_columns(operator, &ports),
                     NodeKind::Source(_) | NodeKind::Sink(_) => Vec::new(),
                 },
-                is_dead_letter_sink: matches!(node.kind, NodeKind::Sink(_)) && ports.is_empty(),
+                is_side_output: side_ids.contains(&node.id()),
                 ..Part::described(node)
             }
         };
@@ -137,7 +143,7 @@ impl Part {
             clauses,
             stored,
             updates,
-            is_dead_letter_sink: false,
+            is_side_output: false,
         }
     }
 

@@ -283,7 +283,9 @@ impl Scripts {
         let catalog = planned.catalog();
         let tables =
             plan.relations.iter().filter_map(|relation| catalog.exact_table(&relation.name));
-        let views = tables.clone().filter(|table| table.is_materialized_view());
+        let views = tables
+            .clone()
+            .filter(|table| table.is_materialized_view() || table.errors_of().is_some());
         let lineages: Vec<_> = views.map(|view| Lineage::of(catalog, &view.name)).collect();
         let mirrors = tables.filter(|table| table.generation().is_some()).cloned().collect();
         let names = plan.relations.iter().map(|relation| relation.name.as_str());

@@ -8,8 +8,8 @@ use arrow::datatypes::FieldRef;
 use futures::FutureExt as _;
 use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
-use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
+use rainstorm_core::connector::{ConnectorContext, view_errors};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
 use rainstorm_core::time::{ClockRef, Instant};
 use rainstorm_core::{Error, Result};
@@ -381,7 +381,9 @@ impl ScriptRun {
 
 /// Returns whether a directory is that of a view, or of a table of a source.
 fn is_replaceable(url: &str) -> bool {
-    url.contains("/view-") || GenerationId::of_url(url).is_some()
+    url.contains("/view-")
+        || view_errors::view_url(url).is_some()
+        || GenerationId::of_url(url).is_some()
 }
 
 /// Returns the present definition of a view or of a table of a source, whose rows may be in another
@@ -392,10 +394,9 @@ fn as_served<'a>(
     timeline: &Timeline,
 ) -> Option<&'a Arc<TableDefinition>> {
     let (url, table) = (relation.url(), catalog.exact_table(&relation.name)?);
-    let path = table
-        .options
-        .get("path")
-        .filter(|_| table.is_materialized_view() || table.generation().is_some())?;
+    let path = table.options.get("path").filter(|_| {
+        table.is_materialized_view() || table.errors_of().is_some() || table.generation().is_some()
+    })?;
     // The number of a build or a generation ends the name of its directory.
     let object = |url: &str| url.rsplit_once('-').map(|(object, _)| object.to_owned());
     let is_successor = || {

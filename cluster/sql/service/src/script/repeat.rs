@@ -233,8 +233,9 @@ impl Run<'_> {
         };
         let Some(rows) = rows.ok().and_then(shown) else { return Ok(None) };
         let mut warnings = Vec::new();
+        let identity = user.map(|user| user.identity.as_str());
+        warnings.extend(scripts.pipelines.warning_of_errors(&kept.lineages, identity).await);
         for lineage in &kept.lineages {
-            let identity = user.map(|user| user.identity.as_str());
             warnings.extend(scripts.pipelines.staleness(lineage, identity).await);
         }
         warnings.extend(warning);

@@ -17,6 +17,7 @@ use std::time::Duration;
 use rainstorm_builtin::http::with_inline_rows;
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
+use rainstorm_core::connector::view_errors;
 use rainstorm_relation::{Change, Part, Snapshot, net_of_replacement};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 
@@ -195,7 +196,7 @@ impl Subscriber {
                 self.check_columns(&table.physical_schema()).map(|()| None)
             };
         }
-        let tables = snapshot.catalog.tables();
+        let tables = self.candidates(&snapshot.catalog);
         let successors: Vec<_> =
             tables.filter(|it| it.predecessor().is_some_and(|it| it == url)).collect();
         for successor in successors {
@@ -267,6 +268,21 @@ impl Subscriber {
         }
     }
 
+    /// Returns the tables of a catalog, or their errors if the subscriber follows those of a view.
+    fn candidates<'a>(
+        &self,
+        catalog: &'a Catalog,
+    ) -> impl Iterator<Item = &'a Arc<TableDefinition>> + use<'a> {
+        let follows_errors = self.subscription.view.errors_of().is_some();
+        catalog.tables().filter_map(move |table| {
+            if follows_errors {
+                catalog.exact_table(&view_errors::name_for(&table.name))
+            } else {
+                Some(table)
+            }
+        })
+    }
+
     /// Returns the table or view that the catalog serves from the followed relation.
     fn listed<'a>(&self, catalog: &'a Catalog) -> Option<&'a TableDefinition> {
         let serves = |table: &&Arc<TableDefinition>| {
@@ -275,6 +291,6 @@ impl Subscriber {
         };
         // It may have been renamed.
         let named = catalog.exact_table(&self.subscription.view.name).filter(serves);
-        named.or_else(|| catalog.tables().find(serves)).map(|table| &**table)
+        named.or_else(|| self.candidates(catalog).find(serves)).map(|table| &**table)
     }
 }

@@ -38,6 +38,8 @@ impl OperatorSpec {
             Self::TopN(_) => ("the Top-N", "PARTITION BY, ORDER BY or limit"),
             Self::ChangelogNormalize(_) => ("the rows of a changelog", "key"),
             Self::TimeFilter(_) => ("the comparison with the current time", "predicate"),
+            Self::CollectErrors(_) => ("the errors", "limit"),
+            Self::Recursion(_) => ("the recursive query", "recursive part"),
             Self::Limit(_) => ("the LIMIT", "row count"),
             Self::MatchRecognize(_) => ("the MATCH_RECOGNIZE", "definition"),
             Self::ChangelogComplete(_) => ("the rows of a database table", "columns"),

@@ -150,7 +150,10 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
             spec.inputs.contains(&ChangelogMode::Retract)
                 || !matches!(spec.join_type, Inner | LeftSemi | RightSemi)
         }
-        OperatorSpec::ChangelogNormalize(_) | OperatorSpec::ChangelogComplete(_) => true,
+        OperatorSpec::ChangelogNormalize(_)
+        | OperatorSpec::ChangelogComplete(_)
+        | OperatorSpec::Recursion(_)
+        | OperatorSpec::CollectErrors(_) => true,
         OperatorSpec::TimeFilter(spec) => {
             spec.expires || ports.iter().flatten().any(|it| it.retracts)
         }

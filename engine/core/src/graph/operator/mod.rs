@@ -10,6 +10,7 @@ mod join;
 mod over;
 mod pattern;
 mod rank;
+mod recursion;
 mod stateless;
 mod window;
 
@@ -18,6 +19,8 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+#[doc(hidden)]
+pub use self::changelog::collect_errors::CollectErrorsSpec;
 pub use self::changelog::complete::ChangelogCompleteSpec;
 pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
 #[doc(hidden)]
@@ -47,6 +50,8 @@ pub use self::rank::materialize::MaterializeSpec;
 pub use self::rank::sort::SortSpec;
 pub use self::rank::temporal_sort::TemporalSortSpec;
 pub use self::rank::top_n::{Ranking, TopNSpec};
+#[doc(hidden)]
+pub use self::recursion::{RecursionSpec, RecursionStep};
 pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
 pub use self::stateless::convert_watermark::ConvertWatermarkSpec;
 pub use self::stateless::filter::FilterSpec;
@@ -226,4 +231,8 @@ operators! {
     NetChanges(NetChangesSpec),
     /// Drops rows that cannot have the maximum or the minimum of their window.
     ExtremeFilter(ExtremeFilterSpec),
+    /// Keeps the rows that a view has skipped, and emits the changes of its errors.
+    CollectErrors(CollectErrorsSpec),
+    /// Maintains the result of a recursive query, in one subtask.
+    Recursion(RecursionSpec),
 }

@@ -7,6 +7,7 @@ use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
+use datafusion::physical_expr_common::utils::scatter;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
 use rainstorm_core::hash::{hash_keys, key_group};
@@ -99,6 +100,24 @@ impl Materialize {
         values.chain([Ok(Arc::new(Int64Array::from_iter_values(numbers)) as _)]).collect()
     }
 
+    /// Returns whether a row that is not stored has been skipped. A non-deterministic call need not fail again,
+    /// so that is how the retraction of its row is recognized.
+    fn follows_errors(&self, out: &Output) -> bool {
+        out.failures.skips() && !self.spec.values.is_empty()
+    }
+
+    /// Like [`evaluate`](Self::evaluate), but retractions get NULLs and cannot fail.
+    fn evaluate_insertions(&self, batch: &Batch) -> Result<Vec<ArrayRef>> {
+        let Some(weights) = batch.weights() else { return self.evaluate(batch.rows()) };
+        let is_insertion = BooleanArray::from_unary(weights, |weight| weight > 0);
+        let values = self.evaluate(batch.filter(&is_insertion)?.rows())?;
+        values
+            .iter()
+            .map(|column| scatter(&is_insertion, column))
+            .collect::<Result<_, _>>()
+            .map_err(|error| Error::compute("store non-deterministic values", error))
+    }
+
     fn find(&mut self, count: usize, rows: &[ArrayRef]) -> Result<Vec<u32>> {
         let ids = self.table.ids_of(count, rows)?;
         self.table.mark(&ids);
@@ -128,6 +147,7 @@ impl Materialize {
         batch: &Batch,
         fresh: &[ArrayRef],
         now: TimestampMs,
+        out: &mut Output,
     ) -> Result<(Batch, Vec<ArrayRef>)> {
         let ids = self.find(batch.num_rows(), &batch.rows().columns()[..self.width])?;
         self.table.renew(&ids, now);
@@ -137,10 +157,15 @@ impl Materialize {
         let mut is_emitted = vec![true; ids.len()];
         for (row, id) in ids.iter().enumerate() {
             let weight = batch.weights().map_or(1, |weights| weights.value(row));
-            if weight < 0
-                && self.table.drops_unknown()
-                && self.copies[*id as usize].values.is_empty()
-            {
+            let is_unknown = weight < 0 && self.copies[*id as usize].values.is_empty();
+            if is_unknown && self.follows_errors(out) {
+                let own: Vec<_> = (0..self.width).collect();
+                out.failures
+                    .retract_skipped(batch.rows().slice(row, 1).project(&own).map_err(failed)?);
+                is_emitted[row] = false;
+                continue;
+            }
+            if is_unknown && self.table.drops_unknown() {
                 self.table.count_dropped(&mut self.counts, 1);
                 is_emitted[row] = false;
                 continue;
@@ -194,12 +219,19 @@ impl Operator for Materialize {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let evaluated = out.failures.evaluate(batch, |batch| self.evaluate(batch.rows()))?;
+        let follows_errors = self.follows_errors(out);
+        let evaluated = out.failures.evaluate(batch, |batch| {
+            if follows_errors {
+                self.evaluate_insertions(batch)
+            } else {
+                self.evaluate(batch.rows())
+            }
+        })?;
         let Some((batch, fresh)) = evaluated else { return Ok(()) };
         self.arrivals += batch.num_rows() as i64;
         let (batch, values) = match self.spec.input {
             ChangelogMode::AppendOnly => (batch, fresh),
-            ChangelogMode::Retract => self.keep(&batch, &fresh, now)?,
+            ChangelogMode::Retract => self.keep(&batch, &fresh, now, out)?,
         };
         let rows = RecordBatch::try_new(
             Arc::clone(&self.output),

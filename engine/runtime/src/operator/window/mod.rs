@@ -3,7 +3,7 @@
 pub(super) mod changelog_session;
 mod clock;
 pub(super) mod local_window_aggregate;
-mod partial_groups;
+pub(super) mod partial_groups;
 pub(super) mod session_assign;
 mod session_keys;
 mod slice_store;

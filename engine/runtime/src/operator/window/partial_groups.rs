@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
@@ -274,4 +274,21 @@ impl PartialGroups {
         self.accumulators.iter().map(Accumulator::memory_bytes).sum::<usize>()
             + self.keys.as_ref().map_or(0, |keys| keys.size())
     }
+}
+
+/// Returns the state of an aggregate for one group without rows.
+pub(crate) fn empty_slice(
+    call: &AggregateCall,
+    aggregate: &Arc<Aggregate>,
+    input: &SchemaRef,
+) -> Result<Vec<ArrayRef>> {
+    let mut accumulator = Accumulator::new(call, aggregate, input)?;
+    let arguments = aggregate.arguments(&RecordBatch::new_empty(Arc::clone(input)))?;
+    // Without a filter, DataFusion assumes that every group has seen a value.
+    let filter = BooleanArray::from(Vec::<bool>::new());
+    let groups = accumulator.groups();
+    groups
+        .update_batch(&arguments.values, &[], Some(&filter), 1)
+        .and_then(|()| groups.state(EmitTo::All))
+        .map_err(|error| aggregate.failed(error))
 }

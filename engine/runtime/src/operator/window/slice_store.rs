@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
-use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::size::held_bytes;
 use rainstorm_core::hash::{hash_columns, key_group};
 use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::partial_groups::{Grouping, PartialGroups};
 use super::slicing::{RowSelection, Span, divide_by_span};
 use crate::operator::aggregate::call::Arguments;
+use crate::operator::failures::{Failures, OnFailure};
 use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::lists::{AppendLists, ListProgress};
@@ -106,6 +108,8 @@ pub(crate) struct Slices {
     held_bytes: usize,
     bytes_per_slice: usize,
     fired_bytes: usize,
+    /// If present, a group whose result fails is left out, and is listed here with its key.
+    pub(crate) skipped: Option<Vec<(Vec<ArrayRef>, Error)>>,
 }
 
 impl Slices {
@@ -114,7 +118,15 @@ impl Slices {
         let lists = AppendLists::new("slices", VERSION);
         let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.num_columns();
         let by_span = BTreeMap::new();
-        Self { grouping, by_span, lists, held_bytes: 0, bytes_per_slice, fired_bytes: 0 }
+        Self {
+            grouping,
+            by_span,
+            lists,
+            held_bytes: 0,
+            bytes_per_slice,
+            fired_bytes: 0,
+            skipped: None,
+        }
     }
 
     /// Returns the keys and aggregates.
@@ -210,7 +222,24 @@ impl Slices {
         let merged = self.take_groups(spans)?;
         // The merged groups, plus their input or output.
         self.fired_bytes = 2 * merged.memory_bytes();
-        merged.finish(&self.grouping)
+        self.finish(merged)
+    }
+
+    /// Returns the keys and results of groups, and their number.
+    fn finish(&mut self, groups: PartialGroups) -> Result<(Vec<ArrayRef>, usize)> {
+        let grouping = &self.grouping;
+        let Some(skipped) = &mut self.skipped else { return groups.finish(grouping) };
+        // Evaluating consumes the groups, so each attempt starts from their state.
+        let state = Batch::insert(groups.seal(grouping)?);
+        let mut failures = Failures::default();
+        failures.policy = OnFailure::Skip { expires: false };
+        let results = failures.evaluate(state, |state| {
+            merge(grouping, [state.rows()].into_iter())?.finish(grouping)
+        })?;
+        skipped.extend(failures.skipped.into_iter().filter_map(|group| {
+            Some((group.row.columns()[..grouping.num_keys()].to_vec(), group.error?))
+        }));
+        Ok(results.map(|(_, results)| results).unwrap_or_default())
     }
 
     /// Removes a slice and returns it as one sealed part.
@@ -246,7 +275,7 @@ impl Slices {
         let merged = merge(&self.grouping, parts.flat_map(|slice| &slice.parts))?;
         // The merged groups, plus their input or output.
         self.fired_bytes = 2 * merged.memory_bytes();
-        merged.finish(&self.grouping)
+        self.finish(merged)
     }
 
     /// Returns and resets the memory used to compute the last results.
@@ -258,6 +287,11 @@ impl Slices {
     /// Returns the key and result columns and their number of rows.
     pub(crate) fn cumulate(&mut self, spans: &[Span]) -> Result<(Vec<ArrayRef>, usize)> {
         let Some(first) = spans.first() else { return self.take(spans) };
+        if self.skipped.is_some() {
+            let part = self.take_groups(spans)?.seal(&self.grouping)?;
+            self.add_part(*first, part)?;
+            return self.read(&[*first]);
+        }
         let mut merged = self.take_groups(spans)?;
         let result = merged.read(&self.grouping)?;
         self.fired_bytes = merged.memory_bytes();

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use rainstorm_core::{OperatorId, Result};
 
 use super::merge::Merger;
@@ -31,6 +31,8 @@ pub struct StateReader {
     key_groups: Range<u16>,
     upgrader: Option<Arc<dyn StateUpgrade>>,
     takeover: Option<Arc<Takeover>>,
+    /// The columns that a takeover adds to its selection, each with its index and its one value.
+    constants: Vec<(usize, ArrayRef)>,
 }
 
 impl StateReader {
@@ -38,7 +40,14 @@ impl StateReader {
     /// order of writing. Keyed rows outside `key_groups` are skipped.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
-        Self { tables, key_groups, spool: None, upgrader: None, takeover: None }
+        Self {
+            tables,
+            key_groups,
+            spool: None,
+            upgrader: None,
+            takeover: None,
+            constants: Vec::new(),
+        }
     }
 
     /// Adds the tables that a spool has for an operator.
@@ -93,6 +102,7 @@ impl StateReader {
             key_groups: self.key_groups.clone(),
             upgrader: self.upgrader.clone(),
             takeover: self.takeover.clone(),
+            constants: self.constants.clone(),
         }
     }
 
@@ -106,6 +116,19 @@ impl StateReader {
         let found = self.with_tables(tables).list(takeover::TABLE, takeover::VERSION)?;
         self.takeover = found.first().map(Takeover::of_rows).transpose()?.map(Arc::new);
         Ok(self.takeover.clone())
+    }
+
+    /// Adds columns to the selection of a takeover, in ascending order of their indices.
+    pub(crate) fn add_constants(&mut self, columns: impl Iterator<Item = (usize, ArrayRef)>) {
+        self.constants.extend(columns);
+    }
+
+    /// Returns the state of a [nested](super::StateWriter::nested) operator. All tables must be in memory.
+    pub(crate) fn nested(&self, prefix: &str) -> Self {
+        let own = |table: &StateTable| {
+            Some(StateTable { name: table.name.strip_prefix(prefix)?.to_owned(), ..table.clone() })
+        };
+        Self::new(self.tables.iter().filter_map(own).collect(), self.key_groups.clone())
     }
 
     /// Converts tables of earlier versions while they are read.
@@ -161,7 +184,7 @@ impl StateReader {
                 let selection = self.takeover.as_ref().and_then(|it| it.selections.get(name));
                 found.push(match (upgrader, selection) {
                     (Some(upgrader), _) => upgrader.upgrade(name, stored..version, rows)?,
-                    (None, Some(selection)) => selection.apply(&rows)?,
+                    (None, Some(selection)) => selection.apply(&rows, &self.constants)?,
                     (None, None) => rows,
                 });
             }

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray};
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray, UInt32Array};
+use arrow::compute::take;
 use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,9 @@ pub struct Takeover {
     pub inputs: Vec<StoredInput>,
     /// Whether the next operators get its whole result.
     pub emits: bool,
+    /// The indices of its aggregates that the stored groups lack, in ascending order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_aggregates: Vec<usize>,
 }
 
 /// Some columns of a state table.
@@ -76,9 +80,27 @@ impl Takeover {
 }
 
 impl Selection {
-    pub(super) fn apply(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+    /// Selects the columns, and then inserts each constant at its index.
+    pub(super) fn apply(
+        &self,
+        rows: &RecordBatch,
+        constants: &[(usize, ArrayRef)],
+    ) -> Result<RecordBatch> {
+        let failed = |error| Error::restore("the state of a view", error);
         let columns = self.columns.iter().copied().chain(self.rest..rows.num_columns());
-        rows.project(&columns.collect::<Vec<_>>())
-            .map_err(|error| Error::restore("the state of a view", error))
+        let selected = rows.project(&columns.collect::<Vec<_>>()).map_err(failed)?;
+        if constants.is_empty() {
+            return Ok(selected);
+        }
+        let first_row = UInt32Array::from_value(0, rows.num_rows());
+        let mut columns = selected.columns().to_vec();
+        for (index, value) in constants {
+            columns.insert(*index, take(value, &first_row, None).map_err(failed)?);
+        }
+        let named = columns
+            .into_iter()
+            .enumerate()
+            .map(|(index, column)| (format!("c{index}"), column, true));
+        RecordBatch::try_from_iter_with_nullable(named).map_err(failed)
     }
 }

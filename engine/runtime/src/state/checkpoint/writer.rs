@@ -58,6 +58,19 @@ impl StateWriter {
         }
     }
 
+    /// Lets an operator within another one write its tables, whose names get a prefix.
+    pub(crate) fn nested(
+        &mut self,
+        prefix: &str,
+        write: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        let mut nested = self.beside(false)?;
+        write(&mut nested)?;
+        nested.tables.iter_mut().for_each(|table| table.name.insert_str(0, prefix));
+        self.append(nested);
+        Ok(())
+    }
+
     /// Returns whether all rows must be written, including those of earlier snapshots. The operator
     /// takes no further snapshot.
     pub(crate) fn wants_all(&self) -> bool {

@@ -110,6 +110,8 @@ impl Ports {
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 struct Link {
     id: OperatorId,
+    /// Identifies the operator in the fingerprints of its errors.
+    origin: OperatorId,
     name: &'static str,
     operator: Box<dyn Operator>,
     /// Whether the operator is wrapped in [`Spilling`], which charges the budget itself.
@@ -170,7 +172,7 @@ impl Chain {
                 if let Some(spool) = spool {
                     state = state.with_spool(spool, node.id);
                 }
-                let takeover = state.begin_takeover()?;
+                let takeover = operator::takeover::begin(&mut state, node)?;
                 if takeover.as_ref().is_none_or(|takeover| takeover.inputs.is_empty()) {
                     if spool.is_some() && !spills {
                         state = state.divert(|_| None, |_, _| Ok(()))?;
@@ -183,6 +185,7 @@ impl Chain {
             let output = Output::of(name, Arc::clone(memory));
             links.push(Link {
                 id: node.id,
+                origin: letters::origin_of(node),
                 name,
                 operator,
                 spills,

@@ -3,13 +3,50 @@
 use std::collections::BTreeSet;
 
 use datafusion::common::JoinType;
-use rainstorm_core::graph::{ChangelogMode, Emit, JobGraph, OperatorSpec, SourceSpec, Stage};
+use rainstorm_core::connector::timeline::{ManagedScan, ManagedSink};
+use rainstorm_core::graph::{
+    ChangelogMode, Emit, JobGraph, OperatorSpec, SideOutput, SinkTarget, SourceSpec, Stage,
+};
 
 use crate::operator::failures::{OnFailure, can_fail};
 
 /// Returns the policy for input that is never retracted.
-pub(crate) fn policy_of_insertions(is_view: bool) -> OnFailure {
+fn policy_of_insertions(is_view: bool) -> OnFailure {
     if is_view { OnFailure::NameRow } else { OnFailure::Fail }
+}
+
+/// Returns the policy of a stage that skips errors. Those of a log expire, because nobody can correct it.
+fn skipping(graph: &JobGraph, stage: &Stage, is_updating: bool) -> Option<OnFailure> {
+    let is_table = |source: &SourceSpec| {
+        source.table == SourceSpec::VALUES
+            || ManagedScan::ticked_relation(&source.options)
+                .is_some_and(|relation| !relation.is_log)
+    };
+    graph.has_side_output(stage.id, SideOutput::Skipped).then(|| OnFailure::Skip {
+        expires: !is_updating && !graph.sources_of(stage.id).into_iter().all(is_table),
+    })
+}
+
+/// Returns the policy of the steps that prepare the rows of a source.
+pub(crate) fn policy_of_source(
+    graph: &JobGraph,
+    stage: &Stage,
+    source: &SourceSpec,
+    is_view: bool,
+) -> OnFailure {
+    let skipping =
+        skipping(graph, stage, source.emits_changes()).filter(|_| !source.deletes_by_key());
+    skipping.unwrap_or(policy_of_insertions(is_view))
+}
+
+/// Returns whether a job maintains a materialized view that has no `ON ERROR SKIP`.
+pub(crate) fn could_skip(graph: &JobGraph) -> bool {
+    let mut sinks = graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
+    graph.errors_stage().is_none()
+        && sinks.any(|sink| {
+            matches!(&sink.target, SinkTarget::Connector { options, .. }
+if matches!(ManagedSink::of(options), Ok(Some(mark)) if !mark.is_external))
+        })
 }
 
 /// Returns the policy of each operator of a stage. A row waits if its retraction can arrive with the
@@ -20,7 +57,13 @@ pub(crate) fn policies(graph: &JobGraph, stage: &Stage, is_view: bool) -> Vec<On
         || graph.inputs(stage.id).any(|edge| edge.changelog == ChangelogMode::Retract);
     let mut policies = Vec::with_capacity(stage.chain.len());
     for (index, node) in stage.chain.iter().enumerate() {
-        policies.push(if !is_updating {
+        // A recursion retracts its own rows.
+        is_updating |= matches!(node.spec, OperatorSpec::Recursion(_));
+        // Skipping an upsert would leave the earlier row of its key.
+        let skipping = skipping(graph, stage, is_updating).filter(|_| !deleting.contains(&node.id));
+        policies.push(if let Some(skipping) = skipping {
+            skipping
+        } else if !is_updating {
             policy_of_insertions(is_view)
         } else if deleting.contains(&node.id) || reaches(graph, stage, index, reads_history) {
             OnFailure::NameRow
@@ -95,6 +138,7 @@ fn reads_history(spec: &OperatorSpec) -> bool {
         | OperatorSpec::DropUpdateBefore(_)
         | OperatorSpec::NetChanges(_)
         | OperatorSpec::PythonCall(_)
+        | OperatorSpec::Recursion(_)
         | OperatorSpec::Sort(_)
         | OperatorSpec::Limit(_) => false,
         OperatorSpec::TopN(spec) => spec.window.is_some(),

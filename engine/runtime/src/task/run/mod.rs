@@ -7,6 +7,7 @@ mod delta_join;
 mod flush_timer;
 mod patience;
 mod requests;
+mod side_outputs;
 mod takeover;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -433,21 +434,6 @@ impl Running {
         self.watch_failures(now);
         Ok(())
     }
-
-    /// Sends the rows that the source, the operators and the sink have rejected since the last call.
-    async fn send_dead_letters(&mut self) -> Result<()> {
-        if self.dead_letters.is_empty() {
-            return Ok(());
-        }
-        if let TaskInput::Source(source) = &mut self.input {
-            let rejected = source.take_dead_letters();
-            self.dead_letters.send(SideOutput::Rejected, rejected).await?;
-        }
-        self.dead_letters.send(SideOutput::Late, self.chain.take_late_letters()?).await?;
-        self.dead_letters.send(SideOutput::Failed, self.chain.take_failed_letters()?).await?;
-        let unwritable = self.output.take_dead_letters(self.clock.now_ms());
-        self.dead_letters.send(SideOutput::Unwritable, unwritable).await
-    }
 }
 
 /// Builds the operators of a task, and tells them what to expect of their input.
@@ -467,6 +453,7 @@ fn build_chain(
     chain.expect_deletions(|id| deleting.contains(&id));
     if sources.is_view() {
         chain.expect_barriers(&stage.chain);
+        chain.suggest_skipping(policy::could_skip(graph));
     }
     if graph.has_side_output(stage.id, SideOutput::Late) {
         chain.keep_late_rows();

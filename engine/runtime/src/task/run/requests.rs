@@ -81,8 +81,10 @@ impl Requests {
                             .field(node.inputs[0].fields().len())
                             .data_type()
                             .clone(),
-                        stops_at_error: policies[index] != OnFailure::Wait
-                            && call.function.dead_letter_table().is_none(),
+                        stops_at_error: matches!(
+                            policies[index],
+                            OnFailure::Fail | OnFailure::NameRow
+                        ) && call.function.dead_letter_table().is_none(),
                         concurrency: Arc::clone(&figures.concurrency),
                         context: context.clone(),
                     };

@@ -43,6 +43,11 @@ impl Preparer {
         self.row_filter.take_letters()
     }
 
+    /// Returns the rows that a view has skipped since the last call.
+    pub(crate) fn take_skipped(&mut self) -> Result<Vec<RecordBatch>> {
+        self.chain.take_skipped()
+    }
+
     /// Prepares the rows of one read, of which there may be none.
     ///
     /// If rows were rejected, the driver must return an event before it waits again, so that the

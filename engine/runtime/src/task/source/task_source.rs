@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use datafusion::physical_expr::{PhysicalExprRef, conjunction_opt, split_conjunction};
 use rainstorm_core::connector::{SplitState, WatermarkOptions};
 use rainstorm_core::graph::{OperatorSpec, SideOutput, SourceSpec, Stage};
@@ -17,7 +18,7 @@ use crate::operator::OperatorContext;
 use crate::operator::failures::can_fail;
 use crate::reject::DeadLetter;
 use crate::task::chain::Chain;
-use crate::task::chain::policy::policy_of_insertions;
+use crate::task::chain::policy::{could_skip, policy_of_source};
 use crate::task::{Task, TaskSplits};
 
 /// Returns the conditions that cannot fail in a filter directly behind a source. The rows that a filter drops
@@ -48,7 +49,14 @@ impl TaskSource {
         let counts = task.metrics.batch_tables.clone();
         let source = counting_source_of(spec, &task.connectors, &task.memory, counts)?;
         let mut prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
-        prepare.set_policies(std::iter::repeat(policy_of_insertions(sources.is_view())));
+        let stage = task.graph.stage(task.id.stage);
+        prepare.set_policies(std::iter::repeat(policy_of_source(
+            &task.graph,
+            stage,
+            spec,
+            sources.is_view(),
+        )));
+        prepare.suggest_skipping(could_skip(&task.graph));
         let mut preparer = Preparer::new(spec, prepare)?;
         if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {
             preparer.keep_dead_letters();
@@ -147,6 +155,14 @@ impl TaskSource {
         match self {
             Self::Simple(driver) => driver.preparer.take_dead_letters(),
             Self::Enumerated(driver) => driver.preparer.take_dead_letters(),
+        }
+    }
+
+    /// Returns the rows that a view has skipped since the last call.
+    pub(crate) fn take_skipped(&mut self) -> Result<Vec<RecordBatch>> {
+        match self {
+            Self::Simple(driver) => driver.preparer.take_skipped(),
+            Self::Enumerated(driver) => driver.preparer.take_skipped(),
         }
     }
 

@@ -7,7 +7,7 @@ import { usePoll } from "../../poll";
 import { link } from "../../route";
 import { Dependencies } from "./dependencies";
 import { Messages } from "./messages";
-import { RelationLink, buildProgress, kindOf } from "./parts";
+import { RelationLink, buildProgress, kindOf, skippedRows } from "./parts";
 
 export function TablesPage(): JSX.Element {
   const { data: relations, error } = usePoll(loadRelations, []);
@@ -30,7 +30,8 @@ export function TablesPage(): JSX.Element {
               ({ status }) =>
                 status && (
                   <>
-                    <Badge state={status.state} /> {status.error ?? buildProgress(status)}
+                    <Badge state={status.state} />{" "}
+                    {status.error ?? buildProgress(status) ?? skippedRows(status)}
                   </>
                 ),
               "wrap",

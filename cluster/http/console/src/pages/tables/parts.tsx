@@ -20,6 +20,11 @@ export function buildProgress(status: Status): string | undefined {
   return `${compact(read)}${total} rows read`;
 }
 
+/** Says how many failing rows a view leaves out, if any. */
+export function skippedRows({ error_count: count }: Status): string | undefined {
+  return count ? `${compact(count)} ${count === 1 ? "row" : "rows"} skipped` : undefined;
+}
+
 export function RelationLink({ name }: { name: string }): JSX.Element {
   return (
     <a class="clipped" href={link("tables", { name })}>

@@ -15,7 +15,7 @@ import { Outcome } from "../sql/outcome";
 import { useRunner } from "../sql/run";
 import { Dependencies } from "./dependencies";
 import { Messages } from "./messages";
-import { Definition, buildProgress, kindOf } from "./parts";
+import { Definition, buildProgress, kindOf, skippedRows } from "./parts";
 
 export function RelationPage({ name, session }: { name: string; session: Session }): JSX.Element {
   const { data: relations, error } = usePoll(loadRelations, []);
@@ -93,8 +93,10 @@ function SuspendButton(props: {
 function StatusFigures({ status }: { status: Status }): JSX.Element {
   const { lag_ms, freshness_ms, job_id: id, error } = status;
   const progress = buildProgress(status);
+  const skipped = skippedRows(status);
   const figures = {
     ...(progress && { Build: progress }),
+    ...(skipped && { Errors: skipped }),
     "Behind by": duration(lag_ms),
     ...(freshness_ms !== undefined && { Freshness: duration(freshness_ms) }),
     ...(id && { Job: <a href={link("jobs", { id })}>{id}</a> }),

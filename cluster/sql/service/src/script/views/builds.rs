@@ -73,6 +73,8 @@ pub(super) struct Notes {
     pub(super) retried_error: Option<String>,
     /// Whether a statement waits for it to recover from a failure.
     pub(super) is_awaited: bool,
+    /// The limit of errors with which its job runs, or will be started.
+    pub(super) error_limit: Option<u64>,
 }
 
 /// What the catalog says about a build.

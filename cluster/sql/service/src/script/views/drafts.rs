@@ -17,7 +17,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline};
 
 use super::builds::{Build, Role, view_id};
-use super::seed::seed_directory;
+use super::seed::{Start, seed_directory};
 use super::stored::StoredBuild;
 use super::{dropped, hand_over};
 use crate::events::{Events, Stop, send, show};
@@ -191,6 +191,19 @@ impl Pipelines {
         self.planner.change_catalog(add).await
     }
 
+    /// Notes in the definition of a draft which of its aggregates lack earlier rows.
+    async fn record_late_aggregates(&self, id: &str, start: &Start) -> Result<()> {
+        let (aggregates, columns) = &start.late;
+        let record = |mut catalog: Catalog| {
+            if let Some(mut draft) = catalog.view_with_id(id).cloned() {
+                Arc::make_mut(&mut draft).set_late_aggregates(aggregates, columns);
+                catalog.put_relation(Relation::Table(draft));
+            }
+            ready(Ok(catalog))
+        };
+        if aggregates.is_empty() { Ok(()) } else { self.planner.change_catalog(record).await }
+    }
+
     async fn seed_and_build(
         self: &Arc<Self>,
         draft: &TableDefinition,
@@ -221,6 +234,7 @@ impl Pipelines {
             if !Box::pin(start.submit(stored, &timeline)).await? {
                 continue;
             }
+            self.record_late_aggregates(&record.id, &start).await?;
             let (name, id, action) =
                 (draft.name.clone(), record.id.clone(), ViewAction::Build(record.build));
             Box::pin(self.apply(&ViewStep::new(name, id, action), audience, events)).await?;

@@ -23,6 +23,7 @@ mod backlog;
 mod builds;
 mod diff;
 mod drafts;
+mod errors;
 mod facts;
 mod forbidden;
 pub(crate) mod indexes;

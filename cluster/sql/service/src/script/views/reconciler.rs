@@ -193,6 +193,7 @@ impl Reconciler {
         match effect {
             Effect::Reconfigure => self.reconfigure(newest).await,
             Effect::Inspect => {
+                lock(&build.notes).error_limit = record.error_limit();
                 self.job_changes = job.map(Job::changes);
                 self.facts.inspect(stored, newest, job).map(Event::Inspected)
             }

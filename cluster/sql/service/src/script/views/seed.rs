@@ -12,8 +12,9 @@ use object_store::{ObjectStoreExt as _, PutPayload};
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::ManagedScan;
-use rainstorm_core::graph::{JobGraph, OperatorSpec, SourceSpec};
+use rainstorm_core::graph::{JobGraph, LateAggregate, OperatorSpec, SourceSpec};
 use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::inheritance::{DerivedRows, Inheritance, Predecessor, Seed};
 use rainstorm_jobs::{Manifest, PlanChoices, StatePlace, restore};
@@ -50,6 +51,8 @@ struct Original {
     origins: Origins,
     checkpoint: Option<Manifest>,
     held: Option<HeldView>,
+    /// The time up to which the checkpoint has read its input.
+    read_until_ms: TimestampMs,
 }
 
 /// How a draft starts.
@@ -59,6 +62,8 @@ pub(super) struct Start {
     /// Why it cannot start, if it cannot.
     pub(super) refusal: Option<String>,
     pub(super) warning: Option<String>,
+    /// Its aggregates that lack earlier rows, and the time since which each column covers all rows.
+    pub(super) late: (Vec<LateAggregate>, Vec<Option<TimestampMs>>),
     /// Why its original must be rebuilt without delta joins first, if it must. It cannot be submitted then.
     pub(super) needs_stored_joins: Option<&'static str>,
     relation: Arc<Definition>,
@@ -73,11 +78,26 @@ pub(super) struct Start {
 struct Candidate {
     lines: Vec<String>,
     may_differ_from_query: bool,
+    late: (Vec<LateAggregate>, Vec<Option<TimestampMs>>),
     seed: Option<Seed>,
     /// The original's tables that are read again, each with the clause that causes it.
     repeated: Vec<(String, String)>,
     /// The tables that the original does not read.
     added: Vec<String>,
+}
+
+impl Candidate {
+    /// Says how the draft may differ from its query.
+    fn warning(&self, draft: &TableDefinition) -> Option<String> {
+        let mut draft = draft.clone();
+        draft.set_late_aggregates(&self.late.0, &self.late.1);
+        let late = draft.columns.iter().filter_map(|column| {
+            Some(format!("column '{}' only {}", column.name, draft.coverage_of(&column.name)?))
+        });
+        let parts: Vec<_> =
+            late.chain(self.may_differ_from_query.then(|| MAY_DIFFER.to_owned())).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
 }
 
 impl Pipelines {
@@ -112,7 +132,7 @@ impl Pipelines {
         let refusal = if let Some((table, cause)) = best.repeated.first().filter(|_| keeps_state) {
             Some(format!(
                 "KEEP STATE is not possible, because {cause}, so table '{table}' must be read again; it \
-                 allows only changes to the filters and expressions of append-only input"
+                 allows only changes to the filters, expressions and aggregates of append-only input"
             ))
         } else if let Some(table) = best.added.first().filter(|_| keeps_state) {
             Some(format!(
@@ -125,10 +145,11 @@ impl Pipelines {
         };
         let relation = relation_of_newest(draft, &record).ok_or_else(|| dropped(&draft.name))?;
         let held = original.held.filter(|_| best.seed.is_some());
+        let warning = best.warning(draft).filter(|_| refusal.is_none());
         Ok(Start {
             lines: best.lines,
-            warning: (best.may_differ_from_query && refusal.is_none())
-                .then(|| MAY_DIFFER.to_owned()),
+            warning,
+            late: best.late,
             needs_stored_joins: needs_stored_joins.filter(|_| refusal.is_none()),
             refusal,
             relation,
@@ -227,7 +248,12 @@ impl Pipelines {
                 |manifest| restore::with_stored_ids(&graph, &manifest),
             )
         };
+        let at = held.as_ref().map(|held| held.checkpoint.at).unwrap_or_default();
+        let mut sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+        let is_idle = sources.all(|source| ManagedScan::follows_timeline(&source.options))
+            && !timeline.has_changed(relation.url(), at);
         Ok(Original {
+            read_until_ms: if is_idle { self.node.clock.now_ms() } else { at.ms() },
             table: Arc::clone(table),
             build,
             graph,
@@ -264,7 +290,7 @@ impl Pipelines {
             }
             Err((table, lost)) => Err(format!(
                 "{}, so it must be computed again, but {lost}; KEEP STATE applies a changed filter or \
-                 expression to future rows only, and a new view starts with the rows that remain",
+                 expression or a new aggregate to future rows only, and a new view starts with the rows that remain",
                 cause(&table).unwrap_or_default()
             )),
         }
@@ -436,6 +462,7 @@ fn candidate(
     let predecessor = Predecessor {
         graph: &original.graph,
         checkpoint: original.checkpoint.as_ref(),
+        errors: original.held.as_ref().map(|held| held.errors).unwrap_or_default(),
         is_same_table: &is_same_table,
     };
     let inheritance = Inheritance::new(predecessor, &graph, keeps_state)?;
@@ -447,6 +474,7 @@ fn candidate(
     }
     Ok(Candidate {
         lines: inheritance.describe(),
+        late: inheritance.late_aggregates(original.table.late_aggregates(), original.read_until_ms),
         may_differ_from_query: inheritance.may_differ_from_query()?,
         seed,
         repeated: repeated

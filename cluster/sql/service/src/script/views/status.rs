@@ -49,6 +49,8 @@ pub struct ViewStatus {
     pub build_rows_read: Option<u64>,
     /// The rows of its inputs, while it is being built and if all of them are managed relations.
     pub build_rows_expected: Option<u64>,
+    /// The number of rows in `ERRORS(view)`.
+    pub error_count: u64,
     is_complete: bool,
 }
 
@@ -85,6 +87,7 @@ impl ViewStatus {
             settings: BTreeMap::new(),
             build_rows_read: None,
             build_rows_expected: None,
+            error_count: 0,
             is_complete: false,
         }
     }
@@ -354,6 +357,7 @@ impl Pipelines {
             settings: record.settings.clone(),
             build_rows_read: building.as_ref().map(|job| job.progress().rows_in),
             build_rows_expected: self.input_rows(building.and_then(|job| job.graph())).await,
+            error_count: self.error_count(record),
             refreshed_ms: self.refreshed_ms(record).await,
             checkpoint,
             job_id,

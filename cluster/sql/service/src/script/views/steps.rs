@@ -16,9 +16,9 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Timeline, Timestamp};
 
 use super::builds::{Build, view_id};
-use super::dropped;
 use super::origins::advice;
 use super::warnings::Lineage;
+use super::{dropped, errors};
 use crate::events::{Events, Stop, send};
 use crate::quoting::Quoting;
 use crate::script::ScriptRun;
@@ -50,6 +50,7 @@ impl ScriptRun {
             let done = scripts.pipelines.stopped.run_until_cancelled(apply).await;
             done.ok_or_else(resigned)??;
             if step.action == ViewAction::Resume {
+                Box::pin(scripts.pipelines.await_error_limit(&step.id)).await?;
                 Box::pin(self.await_writes(&step.name)).await?;
             }
             Ok(())
@@ -118,6 +119,19 @@ impl Pipelines {
                 self.report_build(&step.name, &build, &mut notices, audience, events).await?;
             }
             if has_acted? {
+                let errors =
+                    self.error_count(&Materialization { served: Some(record.build), ..record });
+                if is_building && errors > 0 {
+                    let title = title(&self.planner.catalog.snapshot().await?.catalog, &step.name);
+                    send(
+                        events,
+                        Event::Warning(format!(
+                            "{title} {}, which ERRORS lists",
+                            errors::skips(errors)
+                        )),
+                    )
+                    .await?;
+                }
                 return Ok(());
             }
             tokio::select! {

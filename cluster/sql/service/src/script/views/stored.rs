@@ -10,7 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
-use rainstorm_core::connector::LeaseStore;
+use rainstorm_core::connector::{LeaseStore, view_errors};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
 use rainstorm_jobs::{Manifest, Message};
@@ -27,7 +27,8 @@ use crate::script::pipelines::Pipelines;
 use crate::upgrade;
 
 /// The settings that ALTER MATERIALIZED VIEW changes.
-const ALTERABLE: [&str; 2] = ["execution.checkpointing.interval", "parallelism.default"];
+const ALTERABLE: [&str; 3] =
+    ["execution.checkpointing.interval", "parallelism.default", Materialization::ERROR_LIMIT];
 /// How long a stopped job may take to release its name.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new build waits for the release of the leases of earlier builds.
@@ -237,15 +238,28 @@ impl<'a> StoredBuild<'a> {
     /// files keep its last rows.
     pub(super) async fn retire(self) -> Result<()> {
         let Some(timeline) = self.own_timeline() else { return Ok(()) };
-        Box::pin(timeline.flush_where(|url| url == self.build.url)).await?;
-        timeline.remove(&self.build.url).await
+        let urls = self.urls();
+        Box::pin(timeline.flush_where(|url| urls.iter().any(|own| own == url))).await?;
+        self.leave_timeline().await
+    }
+
+    /// Returns the URLs of its errors and of its rows.
+    fn urls(self) -> Vec<String> {
+        view_errors::url_for(&self.build.url).into_iter().chain([self.build.url.clone()]).collect()
+    }
+
+    async fn leave_timeline(self) -> Result<()> {
+        for url in self.urls() {
+            self.timeline.remove(&url).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the rows, and then the job, by which the next leader would find them.
     pub(super) async fn remove(self) -> Result<()> {
         let (Pipelines { jobs, node, runner, .. }, name) = (&**self.pipelines, &self.build.name);
         let _claim = jobs.claim(name, &[], node.clock.sleep(CLAIM_TIMEOUT)).await?;
-        self.timeline.remove(&self.build.url).await?;
+        self.leave_timeline().await?;
         let deleted = node.files.delete_stream(self.files()).try_collect::<Vec<_>>().await;
         deleted
             .map_err(|error| Error::storage("delete the files of a materialized view", error))?;
@@ -255,7 +269,12 @@ impl<'a> StoredBuild<'a> {
     }
 
     fn files(self) -> BoxStream<'static, object_store::Result<Path>> {
-        let directory = Path::from(Materialization::DIRECTORY).join(&*self.build.name);
-        self.pipelines.node.files.list(Some(&directory)).map_ok(|file| file.location).boxed()
+        let list = |url: &String| {
+            self.pipelines.node.files.list(Some(&Path::from(url.trim_start_matches("sdfs:///"))))
+        };
+        futures::stream::iter(self.urls().iter().map(list).collect::<Vec<_>>())
+            .flatten()
+            .map_ok(|file| file.location)
+            .boxed()
     }
 }

@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Materialization, Namespace, TableDefinition};
+use rainstorm_core::connector::view_errors;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_jobs::JobState;
 use rainstorm_pipelines::build::State;
@@ -36,13 +37,19 @@ const BLOCKED_MS_MAX: i64 = 3000;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A view, followed by the views that it depends on, with their records.
-pub(in crate::script) struct Lineage(Vec<(String, Materialization)>);
+pub(in crate::script) struct Lineage {
+    views: Vec<(String, Materialization)>,
+    /// Whether the errors of the first view are read, and not its rows.
+    is_of_errors: bool,
+}
 
 impl Lineage {
     /// Returns an empty lineage if the name is not that of a materialized view.
     pub(in crate::script) fn of(catalog: &Catalog, name: &str) -> Self {
-        let (mut views, mut next) =
-            (Vec::<(String, Materialization)>::new(), vec![name.to_owned()]);
+        let (mut views, mut next) = (
+            Vec::<(String, Materialization)>::new(),
+            vec![view_errors::object_name(name).to_owned()],
+        );
         while let Some(name) = next.pop() {
             if views.iter().all(|(known, _)| *known != name)
                 && let Some(record) = catalog.exact_table(&name).and_then(|it| it.materialization())
@@ -51,21 +58,26 @@ impl Lineage {
                 views.push((name, record));
             }
         }
-        Self(views)
+        Self { views, is_of_errors: view_errors::view_name(name).is_some() }
+    }
+
+    /// Returns the views whose skipped rows a reader lacks. A reader of `ERRORS(view)` has those of that view.
+    pub(super) fn views(&self) -> &[(String, Materialization)] {
+        if self.is_of_errors { self.inputs() } else { &self.views }
     }
 
     pub(in crate::script) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(name, _)| name.as_str())
+        self.views.iter().map(|(name, _)| name.as_str())
     }
 
     /// Returns the tables that its views follow.
     pub(in crate::script) fn followed(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().flat_map(|(_, record)| &record.followed)
+        self.views.iter().flat_map(|(_, record)| &record.followed)
     }
 
     /// Returns the views that the first one depends on.
     pub(super) fn inputs(&self) -> &[(String, Materialization)] {
-        self.0.get(1..).unwrap_or_default()
+        self.views.get(1..).unwrap_or_default()
     }
 }
 
@@ -98,7 +110,9 @@ impl Reads {
         match self {
             Self::Tables(mut tables) => {
                 tables.retain(|name, path| {
-                    let view = catalog.exact_table(name).filter(|it| it.is_materialized_view());
+                    let view = catalog.exact_table(name).filter(|table| {
+                        table.is_materialized_view() || table.errors_of().is_some()
+                    });
                     view.is_some_and(|it| it.options.get("path") == path.as_ref())
                 });
                 tables.into_keys().collect()
@@ -128,7 +142,7 @@ impl Pipelines {
     }
 
     async fn staleness_for(&self, lineage: &Lineage, audience: &Audience) -> Option<String> {
-        let Lineage(views) = lineage;
+        let Lineage { views, .. } = lineage;
         let (read, _) = views.first()?;
         let catalog = &self.planner.catalog.snapshot().await.ok()?.catalog;
         if let Some((table, fault)) = self.fault_of_sources(lineage, catalog) {
@@ -207,7 +221,7 @@ impl Pipelines {
         floor: Timestamp,
     ) -> bool {
         let lineage = Lineage::of(catalog, view);
-        let (fault, Lineage(views)) = (self.fault_of_sources(&lineage, catalog), lineage);
+        let (fault, Lineage { views, .. }) = (self.fault_of_sources(&lineage, catalog), lineage);
         matches!(fault, Some((_, SourceFault::Stopped(_) | SourceFault::Recopying(_))))
             || views.is_empty()
             || views.iter().any(|(_, record)| self.is_stuck(record, floor))
@@ -225,6 +239,9 @@ impl Pipelines {
             return Some(
                 "it keeps the results of an earlier release until it is refreshed".to_owned(),
             );
+        }
+        if self.error_count(&record) > 0 {
+            return Some(format!("its query fails on the rows in ERRORS({})", view.name));
         }
         let lineage = Lineage::of(catalog, &view.name);
         let is_healing = matches!(
@@ -258,7 +275,7 @@ impl Pipelines {
         !may_recover
     }
 
-    fn has_failed(&self, Lineage(views): &Lineage) -> bool {
+    fn has_failed(&self, Lineage { views, .. }: &Lineage) -> bool {
         views.iter().any(|(_, record)| matches!(self.fault_of(record), Some(Fault::Failed(_))))
     }
 
@@ -289,7 +306,9 @@ impl Pipelines {
             return;
         }
         let Ok(timeline) = self.runner.timeline().open().await else { return };
-        let records = names.iter().filter_map(|name| catalog.exact_table(name)?.materialization());
+        let records = names.iter().filter_map(|name| {
+            catalog.exact_table(view_errors::object_name(name))?.materialization()
+        });
         let mut urls = records.filter_map(|it| Some(url_of(&it.build_name(it.served?))));
         if urls.any(|url| timeline.behind_since(&url).is_some()) {
             self.reconcile_views();
@@ -340,11 +359,13 @@ impl ScriptRun {
         if let Err(error) = self.scripts.pipelines.before_removal(&mut removal).boxed().await {
             tracing::warn!(%error, "cannot find the views that follow a table");
         }
+        let mut had_errors = false;
         let done = tokio::select! {
             done = step => done,
-            Err(stop) = self.keep_warning(&mut views, events), if is_unbounded => return Err(stop),
+            Err(stop) = self.keep_warning(&mut views, &mut had_errors, events), if is_unbounded => return Err(stop),
         };
         done.and(self.warn_of_stale(&mut views, true, events).await)?;
+        self.warn_of_errors(&views, &mut had_errors, events).await?;
         let stale = self.scripts.pipelines.after_removal(removal).await;
         for warning in stale.unwrap_or_else(|it| vec![format!("cannot check the views: {it}")]) {
             send(events, Event::Warning(warning)).await?;
@@ -375,9 +396,32 @@ impl ScriptRun {
         Ok(())
     }
 
+    /// Warns if the views lack rows that fail, unless they did at the last call.
+    async fn warn_of_errors(
+        &self,
+        views: &BTreeMap<String, bool>,
+        had_errors: &mut bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        if views.is_empty() {
+            return Ok(());
+        }
+        let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await else { return Ok(()) };
+        let lineages: Vec<_> =
+            views.keys().map(|name| Lineage::of(&snapshot.catalog, name)).collect();
+        let user = self.session.user.as_ref().map(|user| user.identity.as_str());
+        let warning = self.scripts.pipelines.warning_of_errors(&lineages, user).await;
+        let is_news = !std::mem::replace(had_errors, warning.is_some());
+        if let Some(warning) = warning.filter(|_| is_news) {
+            send(events, Event::Warning(warning)).await?;
+        }
+        Ok(())
+    }
+
     async fn keep_warning(
         &self,
         views: &mut BTreeMap<String, bool>,
+        had_errors: &mut bool,
         events: &Events,
     ) -> Result<Infallible, Stop> {
         if views.is_empty() {
@@ -386,6 +430,7 @@ impl ScriptRun {
         loop {
             self.scripts.node.clock.sleep(CHECK_INTERVAL).await;
             self.warn_of_stale(views, true, events).await?;
+            self.warn_of_errors(views, had_errors, events).await?;
         }
     }
 }

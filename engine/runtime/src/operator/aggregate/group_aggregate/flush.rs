@@ -3,15 +3,19 @@
 //! A result may overflow between two changes that belong together. A flush that fails therefore
 //! keeps the groups that it has not emitted, and can be repeated after more input.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
-use arrow::array::ArrayRef;
-use rainstorm_core::Result;
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::Schema;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::{Error, Result};
 
 use super::changes::{Changes, EmittedResults};
 use super::{DIRTY_MAX, GroupAggregate};
 use crate::operator::Output;
-use crate::operator::failures::naming;
 
 /// A flush of very many groups pauses at most this often.
 const PAUSES_MAX: usize = 16;
@@ -101,33 +105,81 @@ impl GroupAggregate {
         out: &mut Output,
     ) -> Result<()> {
         let ids = &before.ids()[range.clone()];
-        let has_row: Vec<bool> = ids.iter().map(|id| self.has_row(*id)).collect();
-        let kept = ids.iter().zip(&has_row).filter(|(_, has)| **has).map(|(id, _)| *id);
-        let after = self.read_naming(&kept.collect::<Vec<_>>(), out)?;
-        self.emit(before.changes(range, &has_row, &after)?, out)?;
-        self.settle(ids);
+        let mut kept: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
+        let after = self.read_or_skip(&mut kept, out)?;
+        let has_result = are_among(ids, &kept);
+        self.emit(before.changes(range, &has_result, &after)?, out)?;
+        self.settle(ids, &has_result);
         Ok(())
     }
 
     /// Emits the results of groups that have had none.
     fn emit_insertions(&mut self, ids: &[u32], out: &mut Output) -> Result<()> {
-        let new: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
+        let mut new: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
         if !new.is_empty() {
-            let columns = self.read_naming(&new, out)?;
-            self.emit(Changes { ids: new, columns, weights: None }, out)?;
+            let columns = self.read_or_skip(&mut new, out)?;
+            self.emit(Changes { ids: new.clone(), columns, weights: None }, out)?;
         }
-        self.settle(ids);
+        self.settle(ids, &are_among(ids, &new));
         Ok(())
     }
 
-    /// Returns the results of groups. An error names the first group that has none.
-    fn read_naming(&mut self, ids: &[u32], out: &Output) -> Result<Vec<ArrayRef>> {
-        let error = match self.read(ids) {
-            Err(error) if out.failures.looks_into(&error) => error,
+    /// Returns the results of groups. A group that has none is removed from `ids` if the view skips errors,
+    /// and is named in the error otherwise.
+    fn read_or_skip(&mut self, ids: &mut Vec<u32>, out: &mut Output) -> Result<Vec<ArrayRef>> {
+        match self.read(ids) {
+            Err(error) if out.failures.looks_into(&error) => {}
             outcome => return outcome,
-        };
-        let failed = ids.iter().find_map(|id| Some((*id, self.read(&[*id]).err()?)));
-        let Some((id, error)) = failed else { return Err(error) };
-        Err(naming(error, "group", self.schema.fields(), &self.table.keys(&[id])?))
+        }
+        for id in std::mem::take(ids) {
+            match self.read(&[id]) {
+                Ok(_) => ids.push(id),
+                Err(error) if out.failures.skips() && out.failures.looks_into(&error) => {
+                    out.failures.skip_group(self.key_of(id)?, error);
+                }
+                Err(error) => {
+                    let keys = self.table.keys(&[id])?;
+                    return Err(out.failures.explained(
+                        error,
+                        "group",
+                        self.schema.fields(),
+                        &keys,
+                    ));
+                }
+            }
+        }
+        self.read(ids)
     }
+
+    /// Retracts the errors of the skipped groups among `ids`, which are about to change. Such a group has rows,
+    /// but its last flush has emitted no result.
+    pub(super) fn retract_errors(&self, ids: &[u32], out: &mut Output) -> Result<()> {
+        if !out.failures.skips() {
+            return Ok(());
+        }
+        let skipped: BTreeSet<_> = ids.iter().filter(|id| self.is_skipped(**id)).collect();
+        for id in skipped {
+            out.failures.retract_skipped(self.key_of(*id)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_skipped(&self, id: u32) -> bool {
+        let index = id as usize;
+        self.groups.rows[index] > 0 && !self.groups.emitted[index] && !self.groups.is_dirty(id)
+    }
+
+    fn key_of(&self, id: u32) -> Result<RecordBatch> {
+        let fields = &self.schema.fields()[..self.keys.len()];
+        let columns = self.table.keys(&[id])?.into_iter().zip(fields);
+        let columns = columns.map(|(column, field)| cast_to_field(column, field));
+        record_batch(Arc::new(Schema::new(fields.to_vec())), columns.collect::<Result<_>>()?, 1)
+            .map_err(|error| Error::compute("read the key of a group", error))
+    }
+}
+
+/// Returns for each of `ids` whether it is in `some`, which has the same order.
+fn are_among(ids: &[u32], some: &[u32]) -> Vec<bool> {
+    let mut rest = some.iter().peekable();
+    ids.iter().map(|id| rest.next_if_eq(&id).is_some()).collect()
 }

@@ -173,7 +173,7 @@ impl GroupAggregate {
         if !std::mem::replace(&mut self.is_over, true) && self.input == ChangelogMode::Retract {
             (0..self.table.id_bound()).for_each(|id| self.count_unmatched(id));
         }
-        if self.owns_keyless && !self.groups.emitted[0] {
+        if self.owns_keyless && !self.groups.emitted[0] && !self.is_skipped(0) {
             self.groups.touch(&[0]);
         }
     }
@@ -265,10 +265,12 @@ impl GroupAggregate {
     }
 
     /// Marks flushed groups as clean, and frees those that are no longer needed.
-    fn settle(&mut self, flushed: &[u32]) {
+    fn settle(&mut self, flushed: &[u32], has_result: &[bool]) {
+        for (id, has_result) in flushed.iter().zip(has_result) {
+            self.groups.settle(*id, *has_result);
+        }
         let mut done = flushed.to_vec();
         done.retain(|id| {
-            self.groups.settle(*id, self.has_row(*id));
             let is_empty = || {
                 self.groups.rows[*id as usize] == 0
                     && self.columns.iter().all(|column| column.is_zero(*id))
@@ -320,6 +322,7 @@ impl Operator for GroupAggregate {
         if self.emit == Emit::First {
             return self.emit_new(out);
         }
+        self.retract_errors(&self.ids, out)?;
         let emitted = self.groups.touch(&self.ids);
         for ids in emitted.chunks(self.groups_at_once()) {
             let columns = self.read(ids)?;
@@ -347,6 +350,7 @@ impl Operator for GroupAggregate {
         if self.table.next_sweep().is_some_and(|sweep| sweep <= now) {
             self.emit_all(out)?;
             let expired = self.table.expired(now);
+            self.retract_errors(&expired, out)?;
             for id in &expired {
                 self.count_unmatched(*id as usize);
                 self.groups.rows[*id as usize] = 0;
@@ -382,7 +386,11 @@ impl Operator for GroupAggregate {
     }
 
     fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
-        if self.emit == Emit::Always && self.owns_keyless && !self.groups.emitted[0] {
+        if self.emit == Emit::Always
+            && self.owns_keyless
+            && !self.groups.emitted[0]
+            && !self.is_skipped(0)
+        {
             self.table.mark(&[0]);
             self.groups.touch(&[0]);
         }

@@ -199,11 +199,16 @@ impl WindowAggregate {
 
     fn fire(&mut self, window: Span, out: &mut Output) -> Result<()> {
         out.expect(self.slices.bytes_to_fire(window))?;
+        self.slices.skipped = out.failures.skips().then(Vec::new);
         let (columns, groups) = match cut(self.window) {
             None => self.slices.take(&[window])?,
             Some(cut) => self.fire_slices(cut, window)?,
         };
         self.fired_bytes = self.fired_bytes.max(self.slices.take_fired_bytes());
+        self.report_skipped(window, out)?;
+        if groups == 0 {
+            return Ok(());
+        }
         let (columns, groups) = self.unfired(window, columns, groups)?;
         let columns = columns
             .into_iter()
@@ -220,6 +225,22 @@ impl WindowAggregate {
             let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.collect())
                 .map_err(|error| Error::compute("build the results of a window", error))?;
             out.push_own(Batch::insert(rows));
+        }
+        Ok(())
+    }
+
+    /// Reports the groups of a window whose results have failed, with their keys and the window's bounds.
+    fn report_skipped(&mut self, window: Span, out: &mut Output) -> Result<()> {
+        let fields = self.schema.fields();
+        for (keys, error) in self.slices.skipped.take().into_iter().flatten() {
+            let (keys, 1) = self.unfired(window, keys, 1)? else { continue };
+            let bounds = window_columns(&[window], fields);
+            let bounds = fields[fields.len() - bounds.len()..].iter().zip(bounds).take(2);
+            let columns = fields.iter().zip(keys).chain(bounds);
+            let row =
+                RecordBatch::try_from_iter(columns.map(|(field, column)| (field.name(), column)));
+            let row = row.map_err(|error| Error::compute("read the key of a group", error))?;
+            out.failures.add(&Batch::insert(row), Some(1), error)?;
         }
         Ok(())
     }
