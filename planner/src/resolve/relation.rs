@@ -124,8 +124,7 @@ impl Resolver<'_> {
             }
             TableFactor::MatchRecognize { alias, .. } => (None, matches, alias),
             TableFactor::Pivot { table, alias, .. } | TableFactor::Unpivot { table, alias, .. } => {
-                let mut inner = Scope { outer: scope.outer, ..Scope::default() };
-                self.table_factor(table, &mut inner);
+                self.table_factor(table, &mut Scope { outer: scope.outer, ..Scope::default() });
                 (None, Columns::open(), alias)
             }
             TableFactor::TableFunction { alias, .. } | TableFactor::Function { alias, .. } => {
