@@ -93,7 +93,7 @@ def test_keep_state_gets_a_view_past_a_bad_message(rainstorm):
     wait_until("the view fails", lambda: api.sql(state) == [["failed"]])
     tolerant = query.replace("CAST", "TRY_CAST")
     assert "KEEP STATE" in api.run(f"ALTER MATERIALIZED VIEW v AS {tolerant}").text
-    other = f"ALTER MATERIALIZED VIEW v KEEP STATE AS {tolerant.replace('SUM', 'MAX')}"
+    other = f"ALTER MATERIALIZED VIEW v KEEP STATE AS {tolerant}, text"
     assert "KEEP STATE is not possible" in api.run(other).text
     api.sql("CREATE TABLE u (k INT, text STRING) WITH ('connector' = 'http')")
     other = f"ALTER MATERIALIZED VIEW v KEEP STATE AS {tolerant.replace('FROM t', 'FROM u')}"
