@@ -77,7 +77,7 @@ impl Recursion {
         self.resume(out)
     }
 
-    /// Does one unit of work. Returns `false` if there is none.
+    /// Does one unit of work. Returns `false` if no work is left.
     fn advance(&mut self, out: &mut Output) -> Result<bool> {
         match self.body.advance(out)? {
             Progress::Working => {}
@@ -91,7 +91,7 @@ impl Recursion {
         Ok(true)
     }
 
-    /// Applies the changes of the least depth that has any. Returns `false` if there is none.
+    /// Applies the changes of the least depth that has changes. Returns `false` if no depth has changes.
     fn begin_next_depth(&mut self) -> Result<bool> {
         let revisit = self.depths.as_ref().and_then(Depths::next_revisit);
         let Some(depth) = self.levels.first().into_iter().chain(revisit).min() else {
