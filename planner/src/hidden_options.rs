@@ -1,7 +1,7 @@
 //! Migrates the options in which releases 0.2 and 0.3 hid what a table had no field for.
 //!
 //! They are in catalogs and job records of those releases, and in the released `TableDefinition`. They
-//! are also written while a node of 0.3 is a member.
+//! are still written in scripts, which have no other place for these fields.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -192,7 +192,7 @@ pub(crate) fn encode_all(table: &TableDefinition) -> TableDefinition {
     TableDefinition { options: hidden.0, ..table }
 }
 
-/// Returns whether release 0.3 takes a table among the definitions of a job for the output of a sink.
+/// Returns whether a table counts as the output of a sink in a job's definitions before version 9.
 pub(crate) fn looks_like_sink_output(table: &TableDefinition) -> bool {
     table.name.starts_with(SINK_OUTPUT) && table.kind == TableKind::Plain
 }

@@ -113,7 +113,7 @@ pub use planner::{Followed, table_of_generation};
 #[doc(hidden)]
 pub use privileges::{Accounts, Audience, Needs};
 #[doc(hidden)]
-pub use stored::{CatalogFiles, Form, StoredCatalog, to_definitions, to_document, to_script};
+pub use stored::{CatalogFiles, StoredCatalog, to_definitions, to_document, to_script};
 // Linking the engine registers the built-in connectors and formats.
 #[cfg(test)]
 use rainstorm_engine as _;

@@ -107,7 +107,7 @@ pub trait Membership: Send + Sync + fmt::Debug {
     /// left.
     fn list(&self) -> Vec<MemberStatus>;
 
-    /// Returns whether any known node, active or not, runs a minor release such as `0.3`. Formats
+    /// Returns whether any known node, active or not, runs a minor release such as `0.4`. Formats
     /// that it cannot read must not be written while it does.
     fn has_release(&self, release: &str) -> bool {
         let prefix = format!("{release}.");

@@ -51,8 +51,7 @@ impl Timeline {
         self.shared().state.catalog().cloned()
     }
 
-    /// Commits a change of the catalog. That needs [version 4](Self::uses_version_4). If it `frees_space`,
-    /// it may use the reserve of a full disk.
+    /// Commits a change of the catalog. If it `frees_space`, it may use the reserve of a full disk.
     ///
     /// # Errors
     /// As [`write`](Self::write).

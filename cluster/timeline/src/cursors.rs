@@ -51,18 +51,12 @@ impl Timeline {
     /// Opens a cursor, so that the relation can be found by its URL until the job has read its rows.
     ///
     /// # Errors
-    /// `Invalid` while a member runs release 0.3; `Storage`.
+    /// `Storage` if the relation cannot be loaded, or the cursor cannot be stored.
     pub async fn open_cursor(
         self: &Arc<Self>,
         name: &str,
         relation: &Arc<Definition>,
     ) -> Result<Cursor> {
-        if !self.uses_version_4() {
-            let name = &relation.name;
-            return Err(Error::Invalid(format!(
-                "cannot follow '{name}': finish the upgrade first"
-            )));
-        }
         let handle = self.load(relation).await?;
         self.hold(name, &handle.url, Vec::new(), Vec::new()).await?;
         Ok(Cursor { name: name.to_owned(), url: handle.url.clone(), changed: None })

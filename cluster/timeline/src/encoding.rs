@@ -76,11 +76,9 @@ struct Stream {
 /// The index of a list of parts, and that of a part in the list.
 type Place = (usize, usize);
 
-/// Encodes a document in its own version.
+/// Encodes a document of the current version.
 pub(crate) fn encode(document: &impl Document) -> Result<Bytes> {
-    if document.version() < VERSION_4 {
-        return serde_json::to_vec(document).map(Bytes::from).map_err(unencodable);
-    }
+    debug_assert_eq!(document.version(), VERSION_4, "earlier versions are only read");
     let mut document = document.clone();
     let (mut streams, mut rows) = (Vec::new(), Vec::new());
     for group in take_inline_parts(&mut document) {

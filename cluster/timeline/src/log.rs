@@ -22,7 +22,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_sdfs::{FsError, FsErrorKind, using_reserve};
 
 use crate::encoding::{self, Document, decode_object, encode};
-use crate::state::record::Record;
+use crate::state::record::{Record, VERSION_4};
 use crate::state::summary::Summary;
 
 const DIRECTORY: &str = "catalog/_timeline";
@@ -55,16 +55,15 @@ impl Log {
     }
 
     /// Reads the log and fences the earlier leaders. Returns the summary that includes the fence, and
-    /// the number of records that the stored summary lacks. The fence has this version of the format, unless
-    /// the log already has a later one.
-    pub(crate) async fn open(&self, term: u64, version: u32) -> Result<(Summary, u64)> {
+    /// the number of records that the stored summary lacks.
+    pub(crate) async fn open(&self, term: u64) -> Result<(Summary, u64)> {
         for _ in 0..OPENINGS_MAX {
             let stored = self.summary().await?.map(|(summary, _)| summary);
             let mut summary = stored.unwrap_or_default();
             let first = summary.next_record;
             let is_complete = self.replay(&mut summary).await?;
             if is_complete {
-                self.fence(&mut summary, term, version).await?;
+                self.fence(&mut summary, term).await?;
             }
             // If another leader has stored a summary meanwhile, a record may have been missing only
             // because it was deleted, or a third leader's fence may have taken its place.
@@ -99,14 +98,15 @@ impl Log {
     }
 
     /// Appends a fence after any records that the former leader still writes.
-    async fn fence(&self, summary: &mut Summary, term: u64, version: u32) -> Result<()> {
+    async fn fence(&self, summary: &mut Summary, term: u64) -> Result<()> {
         loop {
             if summary.term > term {
                 return Err(superseded());
             }
             let at = Timestamp::from_ms(self.clock.now_ms()).max(Timestamp(summary.at.0 + 1));
-            let (version, number) = (version.max(summary.version), summary.next_record);
-            let fence = Record { version, term, at, is_fence: true, ..Record::default() };
+            let number = summary.next_record;
+            let fence =
+                Record { version: VERSION_4, term, at, is_fence: true, ..Record::default() };
             let body = encode(&fence)?;
             // Reads need the timeline too, and so does the DROP that frees space.
             match using_reserve(self.create(number, body)).await {

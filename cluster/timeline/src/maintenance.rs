@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::files::Alone;
 use crate::state::State;
-use crate::state::record::{Entry, VERSION_4};
+use crate::state::record::Entry;
 use crate::state::relation::{Handle, Relation, Run};
 use crate::timeline::{Followers, Timeline, on_thread};
 use crate::versioned::Compaction;
@@ -186,13 +186,13 @@ impl Timeline {
         Ok(())
     }
 
-    /// Starts the default history of a relation, unless it has a history or a member runs release 0.3.
+    /// Starts the default history of a relation, unless it has a history.
     pub(crate) async fn start_default_history(&self, url: &str) -> Result<()> {
         let entry = self.with(url, |relation| {
             relation.unsubscribed_since.set(None);
             relation.default_history_entry()
         })?;
-        let Some(entry) = entry.filter(|_| self.uses_version_4()) else { return Ok(()) };
+        let Some(entry) = entry else { return Ok(()) };
         self.commit(vec![(url.to_owned(), entry)], ()).await.map(drop)
     }
 
@@ -346,7 +346,7 @@ fn plan(
         notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
         let has_replaced = relation.bases.len() > 1;
         notes.replaced_since = has_replaced.then(|| notes.replaced_since.unwrap_or(now));
-        let work = default_history_work(state, relation, now)
+        let work = default_history_work(relation, now)
             .or_else(|| work_of(state, relation, sizes, notes, now));
         plan.is_waiting |= relation.unsubscribed_since.get().is_some();
         plan.is_waiting |= work.is_some() || has_unstored && is_table || has_replaced;
@@ -368,13 +368,13 @@ fn plan(
     plan
 }
 
-fn default_history_work(state: &State, relation: &Relation, now: Duration) -> Option<Work> {
+fn default_history_work(relation: &Relation, now: Duration) -> Option<Work> {
     if relation.default_history_end(now).is_some_and(|end| now >= end) {
         return Some(Work::EndDefaultHistory);
     }
-    // Subscribers may already be connected when a history is reset, or when an upgrade ends.
+    // Subscribers may already be connected when a history is reset.
     let is_missing = !relation.subscribers.is_empty() && relation.default_history_entry().is_some();
-    (is_missing && state.format_version() >= VERSION_4).then_some(Work::StartDefaultHistory)
+    is_missing.then_some(Work::StartDefaultHistory)
 }
 
 fn work_of(
@@ -453,7 +453,7 @@ mod tests {
 
     use super::*;
     use crate::simulation::model::definition;
-    use crate::state::record::{History, Record};
+    use crate::state::record::{History, Record, VERSION_4};
     use crate::state::relation::Position;
     use crate::state::summary::Summary;
 

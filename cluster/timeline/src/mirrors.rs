@@ -44,7 +44,7 @@ impl Timeline {
     }
 
     /// Like [`write_mirror`](Self::write_mirror), for writes at consecutive timestamps. One record has all
-    /// of them. Returns the last timestamp. Before [version 4](Self::uses_version_4), they share it.
+    /// of them. Returns the last timestamp.
     ///
     /// # Errors
     /// As [`write`](Self::write).

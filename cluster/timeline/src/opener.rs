@@ -10,14 +10,13 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::log::superseded;
-use crate::timeline::{Followers, IsUpgrading, Timeline};
+use crate::timeline::{Followers, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
 pub struct Opener {
     store: Arc<dyn ObjectStore>,
     context: ConnectorContext,
     term: u64,
-    is_upgrading: IsUpgrading,
     timeline: OnceCell<Arc<Timeline>>,
     followers: Arc<Followers>,
     /// Runs the timeline's tasks, whichever thread opens it.
@@ -32,23 +31,12 @@ impl std::fmt::Debug for Opener {
 }
 
 impl Opener {
-    /// Creates the opener of a term, in a cluster whose members all run this release.
+    /// Creates the opener of a term.
     pub fn new(store: &Arc<dyn ObjectStore>, context: &ConnectorContext, term: u64) -> Arc<Self> {
-        Self::in_cluster(store, context, term, || false)
-    }
-
-    /// Like [`new`](Self::new). `is_upgrading` returns whether a member runs release 0.3.
-    pub fn in_cluster(
-        store: &Arc<dyn ObjectStore>,
-        context: &ConnectorContext,
-        term: u64,
-        is_upgrading: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Arc<Self> {
         Arc::new(Self {
             store: Arc::clone(store),
             context: context.clone(),
             term,
-            is_upgrading: Arc::new(is_upgrading),
             timeline: OnceCell::new(),
             followers: Arc::default(),
             runtime: Handle::current(),
@@ -71,7 +59,6 @@ impl Opener {
                     &this.store,
                     &this.context,
                     this.term,
-                    &this.is_upgrading,
                     &this.followers,
                     &this.stopped,
                 )
@@ -85,11 +72,6 @@ impl Opener {
     /// Returns the timeline if it has been opened.
     pub fn if_open(&self) -> Option<Arc<Timeline>> {
         self.timeline.get().cloned()
-    }
-
-    /// Returns whether a member runs release 0.3.
-    pub fn is_upgrading(&self) -> bool {
-        (self.is_upgrading)()
     }
 
     /// Has the changes of a relation written to its files at once, for as long as the result is kept.

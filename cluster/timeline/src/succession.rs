@@ -73,7 +73,6 @@ impl Timeline {
 
     /// Returns the entries of [`succeed`](Self::succeed).
     pub(crate) fn succession(&self, predecessor: &str, successor: &str) -> Vec<(String, Entry)> {
-        let uses_version_4 = self.uses_version_4();
         let state = &self.shared().state;
         // The errors of a view are replaced together with the view.
         let [predecessor, successor] = &[predecessor, successor]
@@ -87,16 +86,15 @@ impl Timeline {
         }
         let mut entries = Vec::new();
         if let Some((old, new)) = state.errors_of(predecessor).zip(view_errors::url_for(successor))
-            && uses_version_4
         {
             entries.extend(
                 [predecessor, successor]
                     .into_iter()
                     .flat_map(|view| state.entries_to_define_errors(view)),
             );
-            entries.extend(replacement(state, old, &new, uses_version_4));
+            entries.extend(replacement(state, old, &new));
         }
-        entries.extend(replacement(state, old, successor, uses_version_4));
+        entries.extend(replacement(state, old, successor));
         entries
     }
 
@@ -173,15 +171,10 @@ fn needed_predecessors(state: &State, relation: &Relation) -> Vec<Predecessor> {
 }
 
 /// Returns the entries that end a relation and name its successor.
-fn replacement(
-    state: &State,
-    old: &Relation,
-    successor: &str,
-    uses_version_4: bool,
-) -> Vec<(String, Entry)> {
+fn replacement(state: &State, old: &Relation, successor: &str) -> Vec<(String, Entry)> {
     let predecessor = old.handle.url.clone();
     let mut entries = vec![(predecessor.clone(), Entry::End)];
-    let identity = uses_version_4.then(|| old.stored.identity());
+    let identity = Some(old.stored.identity());
     let succeed =
         Entry::Succeed { predecessor, earlier: needed_predecessors(state, old), identity };
     // The default history is bounded in size, so it does not keep the rows of a predecessor.

@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ use crate::keyed::KeyedStore;
 use crate::log::{Log, Refusal, superseded};
 use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
 use crate::state::State;
-use crate::state::record::{Entries, Entry, Record, VERSION_3, VERSION_4};
+use crate::state::record::{Entries, Entry, Record, VERSION_4};
 use crate::written::RecentWrites;
 
 /// A record takes no more writes once it has this many bytes of rows.
@@ -35,16 +34,11 @@ const RECORD_BYTES: u64 = 4 << 20;
 const SUMMARY_RECORDS: u64 = 2000;
 const SUMMARY_BYTES: usize = 16 << 20;
 
-/// Returns whether a member of the cluster runs release 0.3.
-pub(crate) type IsUpgrading = Arc<dyn Fn() -> bool + Send + Sync>;
-
 /// Tables and views at common timestamps, for one term of a leader.
 pub struct Timeline {
     pub(crate) context: ConnectorContext,
     pub(crate) log: Log,
     pub(crate) term: u64,
-    is_upgrading: IsUpgrading,
-    uses_version_4: AtomicBool,
     pub(crate) keyed: KeyedStore,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) followers: Arc<Followers>,
@@ -122,21 +116,17 @@ impl Timeline {
         store: &Arc<dyn ObjectStore>,
         context: &ConnectorContext,
         term: u64,
-        is_upgrading: &IsUpgrading,
         followers: &Arc<Followers>,
         stopped: &CancellationToken,
     ) -> Result<Arc<Self>> {
         let log = Log::new(store, &context.clock);
-        let (summary, unsummarized) =
-            log.open(term, if is_upgrading() { VERSION_3 } else { VERSION_4 }).await?;
+        let (summary, unsummarized) = log.open(term).await?;
         let (next_record, (commits, queue)) = (summary.next_record, mpsc::unbounded_channel());
         let (readers, jobs) = (BTreeMap::new(), BTreeMap::new());
         let timeline = Arc::new(Self {
             context: context.clone(),
             log,
             term,
-            is_upgrading: Arc::clone(is_upgrading),
-            uses_version_4: AtomicBool::new(summary.version >= VERSION_4),
             keyed: KeyedStore::default(),
             indexes: Indexes::new(context),
             followers: Arc::clone(followers),
@@ -192,15 +182,6 @@ impl Timeline {
         self.shared().state.opened
     }
 
-    /// Returns whether records are written in version 4, which release 0.3 cannot read. That begins once no
-    /// member runs 0.3, and is permanent: after this has returned `true`, every commit is in that version.
-    pub fn uses_version_4(&self) -> bool {
-        if !self.uses_version_4.load(Ordering::SeqCst) && !(self.is_upgrading)() {
-            self.uses_version_4.store(true, Ordering::SeqCst);
-        }
-        self.uses_version_4.load(Ordering::SeqCst)
-    }
-
     /// Returns whether this master no longer leads.
     pub fn has_stopped(&self) -> bool {
         self.stopped.is_cancelled()
@@ -226,7 +207,6 @@ impl Timeline {
     }
 
     /// Like [`commit`](Self::commit), for entries at consecutive timestamps. Returns the last of those.
-    /// Before [version 4](Self::uses_version_4), all get one timestamp.
     pub(crate) async fn commit_steps(
         &self,
         steps: Vec<Entries>,
@@ -297,14 +277,10 @@ impl Timeline {
     /// Takes the entries of commits, and issues their timestamps. Returns the record, and how far the last
     /// timestamp of each commit is after the record's first.
     fn begin_record(&self, commits: &mut [Commit]) -> (Record, Vec<u64>) {
-        let version = if self.uses_version_4() { VERSION_4 } else { VERSION_3 };
         let (mut group, mut offsets) = (Group::default(), Vec::new());
-        let is_read_apart = |url: &str| version >= VERSION_4 && self.is_read_apart(url);
+        let is_read_apart = |url: &str| self.is_read_apart(url);
         for commit in commits {
-            let mut steps = std::mem::take(&mut commit.steps);
-            if version < VERSION_4 {
-                steps = vec![steps.into_iter().flatten().collect()];
-            }
+            let steps = std::mem::take(&mut commit.steps);
             offsets.push(group.add(steps, is_read_apart));
         }
         let mut steps = group.finish();
@@ -313,7 +289,9 @@ impl Timeline {
         let first_at = schedule.begin_record(self.context.clock.now_ms());
         let at = schedule.extend_record(steps.len() as u64);
         let earlier = (first_at.0..).map(Timestamp).zip(steps).collect();
-        (Record { version, term: self.term, at, is_fence: false, earlier, entries }, offsets)
+        let record =
+            Record { version: VERSION_4, term: self.term, at, is_fence: false, earlier, entries };
+        (record, offsets)
     }
 
     /// Returns whether the history of a relation, or a subscriber, takes each of its changes apart.

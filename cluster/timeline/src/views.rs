@@ -79,8 +79,7 @@ impl ViewJob {
         }
     }
 
-    /// Asks for a tick at each refresh of the view's only input, from its next commit on. That needs
-    /// [version 4](Timeline::uses_version_4).
+    /// Asks for a tick at each refresh of the view's only input, from its next commit on.
     #[must_use]
     pub fn taking_each_refresh(self, takes_each_refresh: bool) -> Self {
         Self { takes_each_refresh, ..self }
@@ -156,7 +155,7 @@ impl ViewJob {
                 url.clone(),
                 Entry::Checkpoint { tick, number, manifest, parts, is_restless },
             ));
-            if timeline.uses_version_4() {
+            {
                 let state = &timeline.shared().state;
                 let stored = &state.relations.get(&url).ok_or_else(|| dropped(&url))?.stored;
                 let switch = tick.filter(|tick| *tick > stored.since() && state.is_switching(&url));

@@ -13,7 +13,7 @@ pub use rainstorm_catalog::{Change, Column, ColumnKind, ViewDefinition};
 pub use super::definitions::{
     FunctionDefinition, Materialization, Relation, TableDefinition, Unreadable,
 };
-use crate::stored::{self, Form};
+use crate::stored;
 
 /// A set of names that must differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -186,7 +186,7 @@ impl Catalog {
     /// Returns the form in which the shared catalog is stored. [`Planner::catalog`](crate::Planner::catalog) loads it.
     #[must_use]
     pub fn to_document(&self) -> String {
-        stored::to_document(&self.typed, Form::Typed)
+        stored::to_document(&self.typed)
     }
 
     /// Returns a script that recreates the definitions of this catalog. It has the CREATE

@@ -20,12 +20,12 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::external::{external_input, external_table};
 #[doc(hidden)]
-pub use self::scope::{DELTA_JOINS, EXTREME_FILTERS, FILTERS_ABOVE_STATE};
-pub use self::scope::{Inference, InferenceScope};
+pub use self::scope::{DELTA_JOINS, FILTERS_ABOVE_STATE};
 pub(crate) use self::scope::{
-    choose, estimate, is_written_by_jobs, list_catalog, note_written, registered, remote_tables,
-    rows, take_external,
+    EXTREME_FILTERS, choose, estimate, is_written_by_jobs, list_catalog, note_written, registered,
+    remote_tables, rows, take_external,
 };
+pub use self::scope::{Inference, InferenceScope};
 pub(crate) use self::view::with_absolute_paths;
 use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
 

@@ -30,8 +30,7 @@ pub const FILTERS_ABOVE_STATE: [&str; 3] =
 pub const DELTA_JOINS: [&str; 2] = ["joins of managed relations", "delta"];
 
 /// The same for the choice that drops rows before their join with the extreme of their window.
-#[doc(hidden)]
-pub const EXTREME_FILTERS: [&str; 2] = ["joins with the extremes of windows", "filtered"];
+pub(crate) const EXTREME_FILTERS: [&str; 2] = ["joins with the extremes of windows", "filtered"];
 
 /// Infers tables from their files for the planner.
 pub trait Inference {

@@ -9,7 +9,6 @@ use rainstorm_catalog::{
 };
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
-use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -17,7 +16,7 @@ use sqlparser::tokenizer::Span;
 use super::ScriptPlanner;
 use crate::context::Session;
 use crate::define::{self, Dependency};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
 use crate::settings::{Settings, TimelineUse};
 use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
@@ -159,19 +158,10 @@ impl ScriptPlanner<'_> {
         let mut record = view.record.clone();
         record.settings.remove(Materialization::ERROR_LIMIT);
         if let Some(limit @ 1..) = limit.or(view.record.error_limit()) {
-            self.check_may_skip(span)?;
+            self.check_timeline("ON ERROR SKIP", span)?;
             record.settings.insert(Materialization::ERROR_LIMIT.to_owned(), limit.to_string());
         }
         Ok(view.with_record(&record))
-    }
-
-    /// Refuses ON ERROR SKIP while a node of an earlier release is a member.
-    pub(super) fn check_may_skip(&self, span: Span) -> Result<(), SqlError> {
-        if self.context().semantics().version < SemanticsVersion::V4 {
-            let error = unsupported(span, "ON ERROR SKIP needs release 0.4 on all nodes");
-            return Err(error.with_help("finish the upgrade"));
-        }
-        self.check_timeline("ON ERROR SKIP", span)
     }
 
     /// Plans the job of a new view, whose name is at `span`.

@@ -145,7 +145,7 @@ impl ScriptPlanner<'_> {
         mut new: TableDefinition,
         span: Span,
     ) -> Result<(), SqlErrors> {
-        // Release 0.3 can store a table that declares nothing.
+        // The default name of the primary key needs no declaration.
         let default = format!("{}_pkey", rainstorm_catalog::short_name(&new.name));
         new.attributes.declarations.key_name.take_if(|name| *name == default);
         let before = self.session.catalog.clone();

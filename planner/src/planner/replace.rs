@@ -342,7 +342,7 @@ impl ScriptPlanner<'_> {
                 ViewSetting::Parallelism(tasks) => settings.choose_parallelism(tasks)?,
                 ViewSetting::ErrorLimit(0) if record.error_limit().is_none() => {}
                 ViewSetting::ErrorLimit(limit) => {
-                    self.check_may_skip(name.name.span)?;
+                    self.check_timeline("ON ERROR SKIP", name.name.span)?;
                     settings.set(Materialization::ERROR_LIMIT, &limit.to_string())?;
                 }
             }

@@ -282,7 +282,6 @@ impl StatementText {
         let is_cast = matches!(self.tokens.get(index + 1), Some((Token::DoubleColon, _)));
         let is_bytes = is_cast && self.is_word(index + 2, "BYTEA");
         let Some(digits) = text.strip_prefix("\\x").filter(|_| is_bytes) else {
-            // A leader of release 0.3 knows no escapes.
             let has_escapes = self.text[bytes.start..].starts_with(['E', 'e']);
             return Ok(has_escapes.then(|| (text_sql(text), 1)));
         };

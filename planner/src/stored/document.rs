@@ -29,14 +29,13 @@ use serde_json::json;
 
 use super::object::{Encoded, Object};
 use super::pages::Page;
-use super::{Form, HEADER, invalid};
+use super::{HEADER, invalid};
 use crate::context::Session;
 use crate::error::SqlErrors;
 
 pub(super) const FIRST_VERSION: u32 = 3;
 /// Release 0.2, which would miss the rows that are only on the timeline, refuses this version.
 pub(super) const VERSION_WITH_TIMELINE: u32 = 5;
-const VERSION_OF_0_3: u32 = 8;
 pub(super) const VERSION: u32 = 9;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
@@ -81,11 +80,7 @@ impl Document {
     }
 
     /// Returns its text, with the given objects in place of its own.
-    pub(super) fn to_text<'a>(
-        &self,
-        form: Form,
-        objects: impl IntoIterator<Item = &'a Encoded>,
-    ) -> String {
+    pub(super) fn to_text<'a>(&self, objects: impl IntoIterator<Item = &'a Encoded>) -> String {
         let field = |name: &str, value: serde_json::Value, is_empty: bool| {
             if is_empty { String::new() } else { format!("\n  \"{name}\": {value},") }
         };
@@ -97,10 +92,9 @@ impl Document {
         ];
         let texts: Vec<&str> = objects.into_iter().map(|object| &*object.text).collect();
         let (fields, list) = (fields.concat(), texts.join(","));
-        let version = if form == Form::Typed { VERSION } else { VERSION_OF_0_3 };
         let end = if texts.is_empty() { "" } else { "\n  " };
         format!(
-            "{HEADER}{version}\n{{\n  \"next_id\": {next_id},{fields}\n  \"objects\": [{list}{end}]\n}}\n"
+            "{HEADER}{VERSION}\n{{\n  \"next_id\": {next_id},{fields}\n  \"objects\": [{list}{end}]\n}}\n"
         )
     }
 
@@ -119,6 +113,6 @@ impl Document {
 /// Returns a catalog as one document.
 #[doc(hidden)]
 #[must_use]
-pub fn to_document(catalog: &Catalog, form: Form) -> String {
-    Document::head_of(catalog).to_text(form, &Encoded::all_of(catalog, form))
+pub fn to_document(catalog: &Catalog) -> String {
+    Document::head_of(catalog).to_text(&Encoded::all_of(catalog))
 }

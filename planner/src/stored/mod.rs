@@ -29,31 +29,20 @@ use crate::hidden_options;
 const HEADER: &str = "-- rainstorm catalog ";
 const FORMAT: Format = Format::new("catalog", document::VERSION);
 
-/// The form in which definitions are stored.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Form {
-    /// With hidden options, which release 0.3 reads.
-    #[default]
-    HiddenOptions,
-    /// With the kinds and the attributes of tables as fields.
-    Typed,
-}
-
 /// Returns the text in which a job keeps the definitions that it uses. That is a script if it suffices.
 #[doc(hidden)]
 #[must_use]
-pub fn to_definitions(catalog: &Catalog, form: Form) -> String {
+pub fn to_definitions(catalog: &Catalog) -> String {
     let is_plain = |table: &TableDefinition| {
         table.kind == TableKind::Plain
             && table.attributes == Attributes::default()
             && !hidden_options::looks_like_sink_output(table)
     };
-    let fits = form == Form::HiddenOptions || catalog.tables().all(|table| is_plain(table));
+    let fits = catalog.tables().all(|table| is_plain(table));
     if fits && catalog.names_in(Namespace::Schema).is_empty() {
         to_script(catalog)
     } else {
-        to_document(catalog, form)
+        to_document(catalog)
     }
 }
 

@@ -10,7 +10,7 @@ use rainstorm_functions::Registry;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Form, invalid, load};
+use super::{invalid, load};
 use crate::context::Session;
 use crate::error::SqlErrors;
 use crate::hidden_options::{self, QUERY, RECORD};
@@ -36,14 +36,14 @@ pub(super) struct Object {
     /// creates their table. A schema or a role has none.
     definition: String,
     /// The rest of a materialized view, in versions 4 to 8.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing)]
     materialized: Option<Materialized>,
     /// [`Details`], from version 9. They are parsed later, so that a fault affects only this object.
     #[serde(skip_serializing_if = "Option::is_none")]
     details: Option<Value>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Materialized {
     query: String,
@@ -83,9 +83,8 @@ pub(super) struct Encoded {
 
 impl Encoded {
     /// Encodes all objects, in the order of their ids.
-    pub(super) fn all_of(catalog: &Catalog, form: Form) -> Vec<Self> {
-        let readable =
-            catalog.names().filter_map(|(space, name)| Self::of(catalog, space, name, form));
+    pub(super) fn all_of(catalog: &Catalog) -> Vec<Self> {
+        let readable = catalog.names().filter_map(|(space, name)| Self::of(catalog, space, name));
         let unreadable = catalog.ordered_unreadable().iter();
         let unreadable =
             unreadable.map(|(id, kept, access)| Object::of_unreadable(*id, kept, access).encode());
@@ -95,12 +94,7 @@ impl Encoded {
     }
 
     /// Encodes the object with exactly this name, if there is one.
-    pub(super) fn of(
-        catalog: &Catalog,
-        namespace: Namespace,
-        name: &str,
-        form: Form,
-    ) -> Option<Self> {
+    pub(super) fn of(catalog: &Catalog, namespace: Namespace, name: &str) -> Option<Self> {
         let (access, id) = (catalog.access(namespace, name)?, catalog.id(namespace, name)?);
         let object = |kind, definition| Object::new(id, kind, name, access, definition);
         let object = match namespace {
@@ -111,8 +105,7 @@ impl Encoded {
             Namespace::Relation => {
                 let relation = match catalog.exact_relation(name)? {
                     Relation::View(view) => object(Kind::View, view.to_sql()),
-                    Relation::Table(table) if form == Form::Typed => typed(table, object),
-                    Relation::Table(table) => with_hidden_options(table, object),
+                    Relation::Table(table) => typed(table, object),
                 };
                 Object { dependencies: catalog.dependencies(name), ..relation }
             }
@@ -137,14 +130,6 @@ fn typed(table: &TableDefinition, object: impl Fn(Kind, String) -> Object) -> Ob
     let details = Details { kind: table.kind.clone(), attributes: table.attributes.clone() };
     let details = (details != Details::default()).then(|| json!(details));
     Object { details, ..object(kind, table.to_sql()) }
-}
-
-fn with_hidden_options(table: &TableDefinition, object: impl Fn(Kind, String) -> Object) -> Object {
-    let mut encoded = hidden_options::encode(table);
-    let Some(view) = table.view() else { return object(Kind::Table, encoded.to_sql()) };
-    encoded.options.retain(|key, _| key != QUERY && key != RECORD);
-    let materialized = Some(Materialized { query: view.query.clone(), record: json!(view.record) });
-    Object { materialized, ..object(Kind::MaterializedView, encoded.to_sql()) }
 }
 
 impl Object {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document::{Document, VERSION, VERSION_WITH_TIMELINE};
 use super::object::Encoded;
-use super::{Form, document_of, invalid, version_of};
+use super::{document_of, invalid, version_of};
 use crate::error::SqlErrors;
 
 /// The most changed objects in the head.
@@ -37,7 +37,7 @@ pub struct StoredCatalog {
     pages: Vec<Page>,
     /// The ids of the objects that differ from their pages, including dropped ones.
     changed: BTreeSet<u64>,
-    form: Form,
+    is_typed: bool,
 }
 
 /// The files that store a change, in the order in which they are written or deleted.
@@ -69,16 +69,16 @@ impl StoredCatalog {
         version_of(head).0 >= VERSION_WITH_TIMELINE
     }
 
-    /// Returns the form of a head.
+    /// Returns whether a head is *typed*: it has the kinds and the attributes of tables as fields.
     #[must_use]
-    pub fn form_of(head: &str) -> Form {
-        if version_of(head).0 >= VERSION { Form::Typed } else { Form::HiddenOptions }
+    pub fn is_typed_head(head: &str) -> bool {
+        version_of(head).0 >= VERSION
     }
 
-    /// Returns the form in which it is stored.
+    /// Returns whether it has a stored head that is [typed](Self::is_typed_head).
     #[must_use]
-    pub fn form(&self) -> Form {
-        self.form
+    pub fn is_typed(&self) -> bool {
+        self.is_typed
     }
 
     /// Loads a catalog from its head and the texts of its pages.
@@ -87,12 +87,12 @@ impl StoredCatalog {
         head: &str,
         pages: &[String],
     ) -> Result<(Catalog, Self), SqlErrors> {
-        let form = Self::form_of(head);
+        let is_typed = Self::is_typed_head(head);
         let Some(mut head) = document_of(head)?.filter(|head| !head.pages.is_empty()) else {
             let catalog = super::catalog(functions, head)?;
-            let objects = encoded(&catalog, form);
+            let objects = encoded(&catalog);
             let changed = objects.keys().copied().collect();
-            return Ok((catalog, Self { objects, pages: Vec::new(), changed, form }));
+            return Ok((catalog, Self { objects, pages: Vec::new(), changed, is_typed }));
         };
         let mut objects = BTreeMap::new();
         for (page, text) in head.pages.iter().zip(pages) {
@@ -109,23 +109,23 @@ impl StoredCatalog {
         objects.extend(head.objects.drain(..).map(|object| (object.id, object)));
         let pages = std::mem::take(&mut head.pages);
         let catalog = Document { objects: objects.into_values().collect(), ..head }.load(functions);
-        let objects = encoded(&catalog, form);
-        Ok((catalog, Self { objects, pages, changed, form }))
+        let objects = encoded(&catalog);
+        Ok((catalog, Self { objects, pages, changed, is_typed }))
     }
 
-    /// Returns how a later version of its catalog is stored, and the files to get there. A typed
-    /// catalog stays typed.
+    /// Returns how a later version of its catalog is stored, and the files to get there. A catalog
+    /// that is not typed yet is rewritten completely.
     #[must_use]
-    pub fn next(&self, before: &Catalog, after: &Catalog, form: Form) -> (Self, CatalogFiles) {
+    pub fn next(&self, before: &Catalog, after: &Catalog) -> (Self, CatalogFiles) {
         let (mut next, mut files) = (self.clone(), CatalogFiles::default());
-        if form == Form::Typed && self.form != form {
+        if self.is_typed {
+            next.update(before, after);
+        } else {
             files.obsolete =
                 std::mem::take(&mut next.pages).into_iter().map(|page| page.file).collect();
-            next.objects = encoded(after, form);
+            next.objects = encoded(after);
             next.changed = next.objects.keys().copied().collect();
-            next.form = form;
-        } else {
-            next.update(before, after);
+            next.is_typed = true;
         }
         if next.changed.len() > HEAD_OBJECTS_MAX {
             next.replace_pages(after.next_id(), &mut files);
@@ -134,7 +134,7 @@ impl StoredCatalog {
         let dropped = next.changed.iter().copied().filter(is_dropped).collect();
         let head = Document { pages: next.pages.clone(), dropped, ..Document::head_of(after) };
         let objects = next.changed.iter().filter_map(|id| next.objects.get(id));
-        files.head = head.to_text(next.form, objects);
+        files.head = head.to_text(objects);
         (next, files)
     }
 
@@ -156,8 +156,7 @@ impl StoredCatalog {
                 names.extend(users.into_iter().map(|user| (Namespace::Relation, user)));
             }
         }
-        let form = self.form;
-        let encode = |(namespace, name)| Encoded::of(after, namespace, name, form);
+        let encode = |(namespace, name)| Encoded::of(after, namespace, name);
         for object in names.into_iter().filter_map(encode) {
             self.changed.insert(object.id);
             self.objects.insert(object.id, object);
@@ -184,15 +183,13 @@ impl StoredCatalog {
                 let (first_id, document) =
                     (objects[0].id, Document { next_id, ..Document::default() });
                 let file = format!("{first_id}-{}", unique_id().simple());
-                files
-                    .pages
-                    .push((file.clone(), document.to_text(self.form, objects.iter().copied())));
+                files.pages.push((file.clone(), document.to_text(objects.iter().copied())));
                 self.pages.push(Page { first_id, file });
             }
         }
     }
 }
 
-fn encoded(catalog: &Catalog, form: Form) -> OrdMap<u64, Encoded> {
-    Encoded::all_of(catalog, form).into_iter().map(|object| (object.id, object)).collect()
+fn encoded(catalog: &Catalog) -> OrdMap<u64, Encoded> {
+    Encoded::all_of(catalog).into_iter().map(|object| (object.id, object)).collect()
 }

@@ -143,10 +143,7 @@ pub struct JobRunner {
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        let members = Arc::clone(&node.members);
-        let is_upgrading = move || members.has_release("0.3");
-        let timeline =
-            Opener::in_cluster(&node.files, &node.connectors, jobs.leader_epoch(), is_upgrading);
+        let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch());
         Self { connectors: node.connectors.clone(), node, workers, jobs, timeline }
     }
 

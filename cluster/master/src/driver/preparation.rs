@@ -268,10 +268,7 @@ impl Preparation {
                 }
                 None => source.splits(stage.parallelism).await?,
             };
-            // A worker of release 0.3 cannot read a share.
-            let timeline = self.runner.timeline().if_open();
-            if may_divide(&self.graph, stage) && timeline.is_some_and(|open| open.uses_version_4())
-            {
+            if may_divide(&self.graph, stage) {
                 let shares = found.into_iter().map(|split| into_shares(split, stage.parallelism));
                 found = shares.collect::<Result<Vec<_>>>()?.concat();
             }

@@ -16,7 +16,7 @@ use rainstorm_sql_service::Current;
 use super::tables::ask;
 use crate::context::Context;
 
-/// The table of the `Monitor` service that has a node's time. Nodes of release 0.3 lack it.
+/// The table of the `Monitor` service that has a node's time.
 pub(super) const CLOCK_TABLE: &str = "clock";
 /// How often the leader looks for new nodes, and how often it measures the others.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);

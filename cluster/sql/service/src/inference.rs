@@ -20,7 +20,7 @@ use rainstorm_filesystem::feed::is_written_by_jobs;
 use rainstorm_filesystem::infer::{InferredTable, InferredTables, infer};
 use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
-use rainstorm_planner::infer::{EXTREME_FILTERS, Inference, InferenceScope};
+use rainstorm_planner::infer::{Inference, InferenceScope};
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -193,16 +193,10 @@ impl Inference for Blocking {
         if let Some(known) = lock(&self.inference.choices).get(subject) {
             return known.clone();
         }
-        // Workers of release 0.3 lack that operator.
-        let is_unknown = subject == EXTREME_FILTERS[0] && is_upgrading(&self.inference.storage);
-        let choice = if self.inference.is_fixed || is_unknown { None } else { best() };
+        let choice = if self.inference.is_fixed { None } else { best() };
         lock(&self.inference.choices).insert(subject.to_owned(), choice.clone());
         choice
     }
-}
-
-fn is_upgrading(storage: &Storage) -> bool {
-    storage.extension::<Arc<Opener>>().is_some_and(|opener| opener.is_upgrading())
 }
 
 /// Estimates the rows of a managed relation, or of a bounded table of files.

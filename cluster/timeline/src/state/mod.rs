@@ -186,11 +186,6 @@ impl State {
         self.log.at
     }
 
-    /// Returns the version of the format that the log has reached.
-    pub(crate) fn format_version(&self) -> u32 {
-        self.log.version
-    }
-
     /// Returns the last change of the catalog.
     pub(crate) fn catalog(&self) -> Option<&CatalogHead> {
         self.log.catalog.as_ref()
@@ -214,7 +209,7 @@ impl State {
     pub(crate) fn summary(&self) -> Summary {
         let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
         let relations = recorded.map(|(url, relation)| (url.clone(), relation.stored.clone()));
-        Summary { relations: relations.collect(), ..self.log.clone() }.within_its_version()
+        Summary { relations: relations.collect(), ..self.log.clone() }
     }
 
     /// Applies the record that the schedule has begun, once it is durable.

@@ -10,8 +10,6 @@ use rainstorm_core::hash::hash_bytes;
 use rainstorm_relation::{Change, Files, Part};
 use serde::{Deserialize, Serialize};
 
-/// The version of the format that release 0.3 reads and writes.
-pub(crate) const VERSION_3: u32 = 3;
 /// The version with binary rows, and with several timestamps in a record.
 pub(crate) const VERSION_4: u32 = 4;
 

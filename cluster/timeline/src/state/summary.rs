@@ -7,7 +7,7 @@ use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::connector::timeline::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::record::{CatalogHead, Entry, Record, Stored, VERSION_4};
+use super::record::{CatalogHead, Entry, Record, Stored};
 
 /// The timestamps between the last record of a backup and the first record after its restore. Neither end
 /// is included.
@@ -66,14 +66,5 @@ impl Summary {
                 relation.apply(entry, at);
             }
         }
-    }
-
-    /// Removes what it has derived from its records but cannot store in their version.
-    pub(super) fn within_its_version(mut self) -> Self {
-        if self.version < VERSION_4 {
-            self.discarded.clear();
-            self.relations.values_mut().for_each(|relation| relation.created = None);
-        }
-        self
     }
 }

@@ -46,17 +46,9 @@ impl Drop for Leader {
 
 impl Leader {
     pub(super) async fn open(store: &Arc<FaultyStore>, term: u64) -> Self {
-        Self::in_cluster(store, term, || false).await
-    }
-
-    pub(super) async fn in_cluster(
-        store: &Arc<FaultyStore>,
-        term: u64,
-        is_upgrading: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Self {
         let storage = Storage::new([("sdfs".to_owned(), store.as_dyn())]);
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
-        let opener = Opener::in_cluster(&store.as_dyn(), &context, term, is_upgrading);
+        let opener = Opener::new(&store.as_dyn(), &context, term);
         let timeline = opener.open().await.unwrap();
         Self { opener, timeline, table: definition("t") }
     }

@@ -30,7 +30,7 @@ impl Writer {
     async fn open(store: &Arc<FaultyStore>, term: u64) -> rainstorm_core::Result<Self> {
         let clock: ClockRef = Arc::new(SystemClock);
         let log = Log::new(&store.as_dyn(), &clock);
-        Ok(Self { summary: log.open(term, VERSION_4).await?.0, log })
+        Ok(Self { summary: log.open(term).await?.0, log })
     }
 
     async fn append(&mut self, name: &str) -> Result<(), Refusal> {

@@ -1,13 +1,12 @@
-//! The versions of the format: when each is written, and what version 4 adds.
+//! The versions of the format: how version 3 is continued, and what version 4 adds.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use object_store::ObjectStoreExt as _;
+use object_store::path::Path;
 use rainstorm_relation::{ChangeFile, Part};
-use serde_json::Value;
 
 use super::leaders::Leader;
 use super::store::FaultyStore;
@@ -18,28 +17,39 @@ use crate::{MirrorWrite, Timestamp};
 
 const HOUR: Duration = Duration::from_hours(1);
 
+fn record_path(number: u64) -> Path {
+    format!("catalog/_timeline/records/{number:020}").into()
+}
+
 async fn record(store: &Arc<FaultyStore>, number: u64) -> Vec<u8> {
-    let path = format!("catalog/_timeline/records/{number:020}").into();
-    store.get(&path).await.unwrap().bytes().await.unwrap().into()
+    store.get(&record_path(number)).await.unwrap().bytes().await.unwrap().into()
+}
+
+/// Stores a record as release 0.3 did: as one JSON object, with its rows in base64.
+async fn rewrite_in_version_3(store: &Arc<FaultyStore>, number: u64) {
+    let current: Record = decode(&record(store, number).await).unwrap();
+    let body = serde_json::to_vec(&Record { version: 3, ..current }).unwrap();
+    store.put(&record_path(number), body.into()).await.unwrap();
 }
 
 #[tokio::test]
-async fn version_4_begins_after_the_upgrade_and_never_ends() {
-    let (store, is_upgrading) = (Arc::default(), Arc::new(AtomicBool::new(true)));
-    let flag = Arc::clone(&is_upgrading);
-    let leader = Leader::in_cluster(&store, 1, move || flag.load(Ordering::SeqCst)).await;
+async fn a_log_of_version_3_continues_in_version_4() {
+    let store = Arc::default();
+    let leader = Leader::open(&store, 1).await;
     leader.insert(1).await.unwrap();
+    drop(leader);
     for number in [0, 1] {
-        let object: Value = serde_json::from_slice(&record(&store, number).await).unwrap();
-        assert_eq!(object["version"], 3);
+        rewrite_in_version_3(&store, number).await;
     }
-    is_upgrading.store(false, Ordering::SeqCst);
+
+    let leader = Leader::open(&store, 2).await;
     leader.insert(2).await.unwrap();
-    assert!(record(&store, 2).await.starts_with(br#"{"version":4,"#));
+    for number in [2, 3] {
+        assert!(record(&store, number).await.starts_with(br#"{"version":4,"#));
+    }
     drop(leader);
 
-    let leader = Leader::in_cluster(&store, 2, || true).await;
-    assert!(leader.timeline.uses_version_4());
+    let leader = Leader::open(&store, 3).await;
     assert_eq!(leader.read(&["t"], Timestamp::default()).await, [Rows::of(&[1, 2])]);
 }
 

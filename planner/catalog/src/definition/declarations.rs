@@ -206,7 +206,7 @@ impl TableDefinition {
         declared.unwrap_or_else(|| format!("{}_pkey", short_name(&self.name)))
     }
 
-    /// Returns whether release 0.3 would misread it without its kind and its declarations.
+    /// Returns whether its CREATE statement would be misread without its kind and its declarations.
     pub fn needs_declarations(&self) -> bool {
         let declarations = &self.attributes.declarations;
         let has_own_sequence = |name: &str, own: &Sequence| {

@@ -67,11 +67,6 @@ impl Mirror {
     pub fn new(remote: RemoteName) -> Self {
         Self { remote, newest: 1, selection: Selection::default(), on_error: OnError::default() }
     }
-
-    /// Returns whether the user has given it options.
-    pub fn has_options(&self) -> bool {
-        !is_default(&self.selection) || !is_default(&self.on_error)
-    }
 }
 
 /// What becomes of a value that does not fit the type of its mirrored column.

@@ -1,9 +1,12 @@
 //! The stored forms of typed objects, and their released facades.
 
+use serde_json::{Value, json};
+
 use super::timeline::{run, session_with};
 use super::*;
+use crate::hidden_options::{self, QUERY, RECORD};
 use crate::settings::TimelineUse;
-use crate::{Form, to_document, to_script};
+use crate::{to_document, to_script};
 
 const OBJECTS: &str = "
     CREATE TABLE t (id INT PRIMARY KEY, v INT DEFAULT 1 CHECK (v > 0), gone INT);
@@ -19,12 +22,31 @@ fn objects() -> Session {
     session
 }
 
+/// Returns a catalog of tables as release 0.3 stored it, with hidden options.
+fn in_version_8(catalog: &rainstorm_catalog::Catalog) -> String {
+    let typed = to_document(catalog);
+    let mut document: Value = serde_json::from_str(typed.split_once('\n').unwrap().1).unwrap();
+    for object in document["objects"].as_array_mut().unwrap() {
+        let name = object["name"].as_str().unwrap().to_owned();
+        let table = catalog.exact_table(&name).unwrap();
+        let mut encoded = hidden_options::encode(table);
+        if let Some(view) = table.view() {
+            encoded.options.retain(|key, _| key != QUERY && key != RECORD);
+            object["kind"] = json!("materialized_view");
+            object["materialized"] = json!({ "query": view.query, "record": view.record });
+        }
+        object["definition"] = json!(encoded.to_sql());
+        object.as_object_mut().unwrap().remove("details");
+    }
+    format!("-- rainstorm catalog 8\n{document:#}\n")
+}
+
 #[test]
 fn every_form_reads_back_as_the_same_objects() {
     let catalog = objects().catalog;
-    let typed = to_document(&catalog, Form::Typed);
+    let typed = to_document(&catalog);
     assert!(!typed.contains("attribute ") && !typed.contains("materialized."), "{typed}");
-    let hidden = to_document(&catalog, Form::HiddenOptions);
+    let hidden = in_version_8(&catalog);
     assert!(hidden.contains("'attribute sink'") && !hidden.contains("details"), "{hidden}");
     for text in [typed, hidden, to_script(&catalog)] {
         let loaded = planner().definitions(&text).unwrap();
@@ -37,12 +59,12 @@ fn every_form_reads_back_as_the_same_objects() {
 fn an_unknown_field_makes_only_its_object_unreadable_and_is_kept() {
     let catalog = objects().catalog;
     let edits = [
-        (Form::Typed, r#"later":1,"takes_changes"#),
-        (Form::HiddenOptions, r#"later\":1,\"takes_changes"#),
+        (to_document(&catalog), r#"later":1,"takes_changes"#),
+        (in_version_8(&catalog), r#"later\":1,\"takes_changes"#),
     ];
-    for (form, field) in edits {
-        let text = to_document(&catalog, form).replace("takes_changes", field);
-        let stored_again = to_document(&planner().definitions(&text).unwrap(), Form::Typed);
+    for (document, field) in edits {
+        let text = document.replace("takes_changes", field);
+        let stored_again = to_document(&planner().definitions(&text).unwrap());
         let loaded = planner().definitions(&stored_again).unwrap();
         let [sink] = loaded.unreadable().collect::<Vec<_>>()[..] else { panic!("{stored_again}") };
         assert!(sink.name == "out" && sink.is_materialized_view, "{sink:?}");

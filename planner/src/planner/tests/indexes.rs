@@ -21,8 +21,7 @@ fn an_index_is_listed_and_reaches_the_scans_of_its_relation() {
         "CREATE INDEX ON t (b, a); CREATE INDEX ON t USING btree (b, a);
          CREATE INDEX IF NOT EXISTS ON t (b, a); CREATE INDEX IF NOT EXISTS by_n ON t (a)",
     );
-    session.catalog =
-        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
+    session.catalog = planner().definitions(&crate::to_document(&session.catalog)).unwrap();
     check_rows(
         &mut session,
         "SHOW INDEXES",
@@ -66,8 +65,7 @@ fn constraints_are_indexes_that_are_stored_and_copied() {
         &mut session,
         "CREATE UNIQUE INDEX ON t (x) INCLUDE (b); ALTER TABLE t ADD PRIMARY KEY (b)",
     );
-    session.catalog =
-        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
+    session.catalog = planner().definitions(&crate::to_document(&session.catalog)).unwrap();
     check_rows(
         &mut session,
         "ALTER TABLE t DROP CONSTRAINT t_a_key; ALTER TABLE t ADD c INT; CREATE TABLE u LIKE t; SHOW INDEXES",

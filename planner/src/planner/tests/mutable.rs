@@ -46,8 +46,7 @@ fn a_view_describes_its_served_build_until_the_new_one_is_served() {
     let mut session = session_with(TimelineUse::Writes, DEFINITIONS);
     let before = session.table("positive").unwrap().managed();
     plan(&mut session, "UPDATE t SET v = 1").unwrap();
-    session.catalog =
-        planner().definitions(&crate::to_document(&session.catalog, crate::Form::Typed)).unwrap();
+    session.catalog = planner().definitions(&crate::to_document(&session.catalog)).unwrap();
     assert!(session.table("t").unwrap().is_mutable());
     assert_eq!(session.table("positive").unwrap().managed(), before);
     let next = sink_of(&job_of(&session, "positive")).relation;

@@ -19,7 +19,7 @@ impl Files {
         if plan(&mut self.session, sql).is_err() {
             return false;
         }
-        let (stored, files) = self.stored.next(&before, &self.session.catalog, crate::Form::Typed);
+        let (stored, files) = self.stored.next(&before, &self.session.catalog);
         self.written += files.head.len() + files.pages.iter().map(|it| it.1.len()).sum::<usize>();
         self.pages.extend(files.pages);
         self.pages.retain(|name, _| !files.obsolete.contains(name));
@@ -33,10 +33,7 @@ impl Files {
         assert_eq!(names.len(), self.pages.len(), "a page is left over");
         let pages: Vec<_> = names.iter().map(|name| self.pages[name].clone()).collect();
         let (catalog, stored) = planner().stored_catalog(&self.head, &pages).unwrap();
-        assert_eq!(
-            crate::to_document(&catalog, crate::Form::Typed),
-            crate::to_document(&self.session.catalog, crate::Form::Typed)
-        );
+        assert_eq!(crate::to_document(&catalog), crate::to_document(&self.session.catalog));
         (self.session.catalog, self.stored) = (catalog, stored);
     }
 

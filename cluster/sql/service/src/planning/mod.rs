@@ -24,14 +24,13 @@ use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
-use rainstorm_membership::MembershipRef;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::steps::{JobPlan, Script, Step};
 use rainstorm_planner::transaction::SETTING_PREFIX;
 use rainstorm_planner::users::{USER, User};
-use rainstorm_planner::{Accounts, Needs, Planner};
+use rainstorm_planner::{Accounts, Needs, Planner, to_definitions};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
@@ -74,7 +73,6 @@ pub(crate) struct ScriptPlanner {
     pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
-    members: MembershipRef,
     files: Arc<dyn ObjectStore>,
     /// The stores of the tables whose columns are inferred.
     storage: Storage,
@@ -87,15 +85,13 @@ impl ScriptPlanner {
     pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
-                .in_cluster(timeline, &node.members),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()).in_cluster(timeline),
             sessions: Sessions::default(),
             uncommitted: OpenDefinitions::default(),
             users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
-            members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
             writer: node.writer.clone(),
             hosts: OnceLock::new(),
@@ -337,7 +333,7 @@ impl ScriptPlanner {
             by_slots,
             adapts: session.settings.adapts(),
         });
-        let catalog = self.catalog.print(&session.catalog.inherited_in_use());
+        let catalog = to_definitions(&session.catalog.inherited_in_use());
         Ok(Planned {
             definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,

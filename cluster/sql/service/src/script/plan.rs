@@ -194,14 +194,9 @@ impl ScriptRun {
     /// Warns that the script was planned with an earlier version of SQL semantics.
     pub(super) async fn warn_of_old_semantics(&self, events: &Events) -> Result<(), Stop> {
         let remedy = if self.is_view { "REFRESH its view" } else { "start it with --fresh" };
-        let (cause, when) = if self.scripts.planner.is_upgrading() {
-            ("runs beside nodes of", " after the upgrade")
-        } else {
-            ("was started by", "")
-        };
         let text = format!(
-            "job {} {cause} an earlier release and keeps that release's types and results, some \
-             of which have been corrected since; {remedy}{when} to adopt the corrections",
+            "job {} was started by an earlier release and keeps that release's types and results, \
+             some of which have been corrected since; {remedy} to adopt the corrections",
             self.name
         );
         if self.is_view {

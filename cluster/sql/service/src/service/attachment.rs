@@ -17,7 +17,7 @@ use crate::sql_state;
 
 /// The pause after the leader has been lost.
 const LOST_PAUSE: Duration = Duration::from_secs(1);
-/// The pause after the leader has ended the request. A leader of release 0.3 does so at once.
+/// The pause after the leader has ended the request.
 const ENDED_PAUSE: Duration = Duration::from_mins(1);
 
 impl Session {

@@ -159,7 +159,7 @@ impl Execution {
         self.result.as_ref().map(|result| &result.started)
     }
 
-    /// Returns the position that a subscription has at a timestamp. A leader of release 0.3 has none.
+    /// Returns the position that a subscription has at a timestamp.
     pub fn position(&self, at: u64) -> Option<String> {
         Some(position_text(at, self.result.as_ref()?.origin.as_ref()?))
     }

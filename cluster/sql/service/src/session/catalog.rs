@@ -14,13 +14,12 @@ use futures::future::{OptionFuture, try_join_all};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Change, Namespace};
+use rainstorm_catalog::{Catalog, Change};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
-use rainstorm_membership::MembershipRef;
 use rainstorm_planner::error::SqlErrors;
-use rainstorm_planner::{self as released, CatalogFiles, Form, Planner, StoredCatalog};
+use rainstorm_planner::{self as released, CatalogFiles, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::{CatalogHead, Opener, Timeline, WithCatalog, stored_catalog};
 use tokio::sync::watch;
@@ -80,7 +79,6 @@ pub(crate) struct SharedCatalog {
     timeline: Option<Arc<Opener>>,
     /// Set if it reads the timeline of a cluster that is not running.
     offline_clock: Option<ClockRef>,
-    members: Option<MembershipRef>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -94,7 +92,6 @@ impl SharedCatalog {
             planner,
             timeline: None,
             offline_clock: None,
-            members: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
@@ -107,19 +104,8 @@ impl SharedCatalog {
     }
 
     /// Makes it commit through the timeline of a leader.
-    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>, members: &MembershipRef) -> Self {
-        Self { timeline: Some(Arc::clone(timeline)), members: Some(Arc::clone(members)), ..self }
-    }
-
-    /// Returns the newest form of definitions that every member reads.
-    pub(crate) fn form(&self) -> Form {
-        let is_mixed = self.members.as_ref().is_some_and(|members| members.has_release("0.3"));
-        if is_mixed { Form::HiddenOptions } else { Form::Typed }
-    }
-
-    /// Returns the text in which a job keeps its definitions.
-    pub(crate) fn print(&self, definitions: &Catalog) -> String {
-        rainstorm_planner::to_definitions(definitions, self.form())
+    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>) -> Self {
+        Self { timeline: Some(Arc::clone(timeline)), ..self }
     }
 
     /// Stores a catalog of release 0.2 or earlier in the newest format. That release, which would
@@ -176,18 +162,16 @@ impl SharedCatalog {
         let (changes, mut catalog) = (catalog.changes_since(&base.catalog), catalog.clone());
         // A sink gains a column together with its input, whichever statement or source adds it.
         let outdated_builds = catalog.widen_sinks(&changes);
-        let (timeline, form) = (self.timeline_of(base).await?, self.form().max(base.stored.form()));
-        if timeline.is_none()
-            && !others.is_empty()
-            && form == Form::Typed
-            && base.stored.form() != form
-        {
+        let timeline = self.timeline_of(base).await?;
+        if timeline.is_none() && !others.is_empty() {
+            if base.stored.is_typed() {
+                return Err(Error::Internal("rows cannot commit without a timeline".to_owned()));
+            }
             // A leader looks for a record only if the head is typed.
             return Box::pin(self.commit(base, &base.catalog)).await.map(|_| false);
         }
-        check_storable(&catalog, &changes, form, timeline.is_none() && !others.is_empty())?;
         let (before, after) = (Arc::clone(base), catalog.clone());
-        let encode = move || before.stored.next(&before.catalog, &after, form);
+        let encode = move || before.stored.next(&before.catalog, &after);
         let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
@@ -232,9 +216,8 @@ impl SharedCatalog {
 
     /// Returns the timeline, if the changes of this version commit there.
     async fn timeline_of(&self, base: &Snapshot) -> Result<Option<Arc<Timeline>>> {
-        let opener = self.timeline.as_ref().filter(|_| base.stored.form() == Form::Typed);
-        let timeline = OptionFuture::from(opener.map(Opener::open)).await.transpose()?;
-        Ok(timeline.filter(|timeline| timeline.uses_version_4()))
+        let opener = self.timeline.as_ref().filter(|_| base.stored.is_typed());
+        OptionFuture::from(opener.map(Opener::open)).await.transpose()
     }
 
     /// Returns whether another program has replaced or removed the head of a version.
@@ -355,7 +338,7 @@ impl SharedCatalog {
             UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
         let mut text = text.map_err(|error| Error::Invalid(error.to_string()))?;
-        if StoredCatalog::form_of(&text) == Form::Typed
+        if StoredCatalog::is_typed_head(&text)
             && let Some(head) =
                 self.last_change().await?.filter(|head| head.replaces == version.e_tag)
         {
@@ -377,7 +360,7 @@ impl SharedCatalog {
         Ok(Snapshot { catalog, version: Some(version), is_for_timeline, stored, dropped })
     }
 
-    /// Parses the result of [`print`](Self::print).
+    /// Parses the result of [`rainstorm_planner::to_definitions`].
     pub(crate) async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
         let parsed = planning_threads::on_thread(move || planner.definitions(&text)).await?;
@@ -394,43 +377,6 @@ pub async fn read_catalog(
     planner: Planner,
 ) -> Result<released::catalog::Catalog> {
     Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone().into())
-}
-
-/// Refuses a change that a node of release 0.3 could not take over. `needs_record` says that it has rows.
-fn check_storable(
-    catalog: &Catalog,
-    changes: &[(Namespace, String, Change)],
-    form: Form,
-    needs_record: bool,
-) -> Result<()> {
-    let tables = changes.iter().filter_map(|(_, name, _)| catalog.exact_table(name));
-    let mut indexes = tables.clone().flat_map(|table| &table.attributes.indexes);
-    let feature = if needs_record {
-        "a transaction that changes both definitions and rows"
-    } else if form != Form::Typed && tables.clone().any(|table| table.constraints.is_append_only) {
-        "APPEND ONLY"
-    } else if form != Form::Typed
-        && indexes.any(|index| index.unique.is_some() || !index.included.is_empty())
-    {
-        "an index with UNIQUE or INCLUDE"
-    } else if form != Form::Typed && tables.clone().any(|table| table.needs_declarations()) {
-        "a sequence, an enum, SET NOT NULL or an option of an identity"
-    } else if form != Form::Typed && tables.clone().any(|table| has_new_source_options(table)) {
-        "the option 'types' of a source, or an option of its table,"
-    } else {
-        return Ok(());
-    };
-    Err(Error::Invalid(format!(
-        "{feature} needs release 0.4 on every node; finish the upgrade first"
-    )))
-}
-
-fn has_new_source_options(table: &rainstorm_catalog::TableDefinition) -> bool {
-    let has_types = |source: rainstorm_catalog::SharedSource| {
-        source.options.contains_key(rainstorm_core::connector::upstream::TYPES.key)
-    };
-    table.mirror().is_some_and(|mirror| mirror.has_options())
-        || table.shared_source().is_some_and(has_types)
 }
 
 fn write_failed(error: object_store::Error) -> Error {
@@ -514,20 +460,14 @@ mod tests {
         // The leader is lost between the record and the file.
         let new = first.parse("CREATE VIEW b AS SELECT 1 AS x;".into()).await.unwrap();
         let base = first.snapshot().await.unwrap();
-        let head = CatalogHead {
-            text: released::to_document(&new, Form::Typed).into(),
-            replaces: base.e_tag(),
-        };
+        let head = CatalogHead { text: released::to_document(&new).into(), replaces: base.e_tag() };
         let timeline = first.timeline_of(&base).await.unwrap().unwrap();
         timeline.commit_catalog(head, false, WithCatalog::default()).await.unwrap();
         assert_eq!(names(&shared(&store)).await, ["a"]);
         assert_eq!(names(&leader(2)).await, ["b"]);
         assert_eq!(names(&shared(&store)).await, ["b"]);
 
-        store
-            .put(&Path::from(PATH), released::to_document(&old, Form::Typed).into())
-            .await
-            .unwrap();
+        store.put(&Path::from(PATH), released::to_document(&old).into()).await.unwrap();
         assert_eq!(names(&leader(3)).await, ["a"]);
     }
 

@@ -189,10 +189,6 @@ impl Statuses {
             .filter(|(_, entry)| entry.due().is_some_and(|due| due <= until))
             .map(|(object, entry)| (*object, entry.status.record().clone()))
             .collect();
-        // A leader of that release would neither resolve an error nor delete a file.
-        if !due.is_empty() && self.node.members.has_release("0.3") {
-            return Err(Error::Invalid("a node runs release 0.3".to_owned()));
-        }
         let mut outcome = Ok(());
         for (object, record) in due {
             outcome = outcome.and(self.write(object, &record).await);

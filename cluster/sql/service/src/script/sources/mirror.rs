@@ -350,12 +350,7 @@ impl Mirror {
                 LogEvent::Changes(table, changes) => {
                     rows += changes.rows.num_rows();
                     let key = key(table)?;
-                    match self
-                        .tables
-                        .generations
-                        .get(&key)
-                        .map(|table| table.admit(changes, &self.timeline))
-                    {
+                    match self.tables.generations.get(&key).map(|table| table.admit(changes)) {
                         Some(Ok(changes)) => self.open.push(key, TableEvent::Changes(changes)),
                         Some(Err(cause)) => {
                             return Ok(Some(Interruption::Revised(
@@ -416,7 +411,7 @@ impl Mirror {
         // A history must have a row that one transaction adds and the next removes.
         let mut changed = self.events.last.keys().filter_map(|key| generations.get(key));
         Ok(!changed.any(|table| self.timeline.has_history(table.relation.url()))
-            || self.timeline.uses_version_4() && self.events.end_step())
+            || self.events.end_step())
     }
 
     /// Stops a generation before a transaction that is too large. The next copy has it.

@@ -104,16 +104,11 @@ impl Serving {
     }
 
     /// Serves each newest generation that is consistent, and the columns that a served one has gained.
-    /// Without `may_stop_views`, a generation that some view cannot follow only waits.
-    pub(super) async fn serve(
-        &mut self,
-        generations: &BTreeMap<Key, Generation>,
-        may_stop_views: bool,
-    ) -> Result<()> {
-        let mut pass = self.pass(generations, (may_stop_views, false)).await?;
+    pub(super) async fn serve(&mut self, generations: &BTreeMap<Key, Generation>) -> Result<()> {
+        let mut pass = self.pass(generations, false).await?;
         if pass.must_stop_views {
             Box::pin(self.pipelines.await_forbidden_builds()).await;
-            pass = self.pass(generations, (may_stop_views, true)).await?;
+            pass = self.pass(generations, true).await?;
         }
         self.blocked = pass.blocked;
         Ok(())
@@ -122,7 +117,7 @@ impl Serving {
     async fn pass(
         &self,
         generations: &BTreeMap<Key, Generation>,
-        views: (bool, bool),
+        have_views_stopped: bool,
     ) -> Result<Pass> {
         let (planner, pass) = (&self.pipelines.planner, Arc::new(Mutex::new(Pass::default())));
         let serve = |mut catalog: Catalog| {
@@ -144,7 +139,7 @@ impl Serving {
                 }
                 let serve_all = move |planner: &Planner| {
                     due.into_iter().fold(catalog, |catalog, due| {
-                        due.serve(planner, catalog, views, &mut lock(&pass))
+                        due.serve(planner, catalog, have_views_stopped, &mut lock(&pass))
                     })
                 };
                 planner.call(serve_all).await
@@ -181,7 +176,7 @@ impl Due {
         self,
         planner: &Planner,
         mut catalog: Catalog,
-        (may_stop_views, have_stopped): (bool, bool),
+        have_views_stopped: bool,
         pass: &mut Pass,
     ) -> Catalog {
         let Self { key, old, new, shape } = self;
@@ -193,14 +188,9 @@ impl Due {
             .as_ref()
             .filter(|known| known.generation == key.1 && known.builds == builds);
         let is_ready = builds.is_empty()
-            || recorded.is_some_and(|known| have_stopped || known.shape.is_some());
+            || recorded.is_some_and(|known| have_views_stopped || known.shape.is_some());
         if is_ready && broken.is_empty() {
             return served;
-        }
-        if !may_stop_views {
-            pass.blocked
-                .insert(key, "its new columns affect views; finish the upgrade first".to_owned());
-            return catalog;
         }
         if is_ready {
             let causes: Vec<_> = broken.values().map(String::as_str).collect();

@@ -192,10 +192,8 @@ impl Tables {
         for (&key, generation) in &mut self.generations {
             let is_under_way = generation.is_reading();
             if self.machine.may_copy(key, is_under_way, under_way)
-                && let Some(request) = generation.request(
-                    (&self.upstream, position),
-                    (&self.timeline, &self.pipelines.node.connectors),
-                )
+                && let Some(request) =
+                    generation.request((&self.upstream, position), &self.pipelines.node.connectors)
             {
                 under_way += usize::from(!is_under_way);
                 generation.note_task(copies.spawn(async move { (key, request.await) }));
@@ -268,7 +266,7 @@ impl Tables {
 
     /// Brings the generations and the catalog into line. Returns whether a subscription has changed.
     pub(super) async fn reconcile(&mut self) -> Result<bool> {
-        self.serving.serve(&self.generations, self.timeline.uses_version_4()).await?;
+        self.serving.serve(&self.generations).await?;
         let catalog = &self.pipelines.planner.catalog.snapshot().await?.catalog;
         let wanted = wanted_in(catalog, &self.source);
         self.definition =

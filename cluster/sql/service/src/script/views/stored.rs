@@ -16,6 +16,7 @@ use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
 use rainstorm_jobs::{Manifest, Message};
 use rainstorm_master::registry::job::Job;
 use rainstorm_pipelines::build::State;
+use rainstorm_planner::to_definitions;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timeline;
 
@@ -99,7 +100,7 @@ impl<'a> StoredBuild<'a> {
         let submit = |stored: &mut JobRecord| {
             if stored.submission.is_none() {
                 stored.submission = Some(new.clone());
-                let catalog = self.pipelines.planner.catalog.print(definitions);
+                let catalog = to_definitions(definitions);
                 stored.set_definitions(Definitions { catalog, ..Definitions::default() });
             }
         };
@@ -123,9 +124,8 @@ impl<'a> StoredBuild<'a> {
         let Some(submission) = submission else { return Ok(false) };
         let bound = planner.catalog.parse(stored.definitions().catalog.clone()).await?;
         let (wanted, request) = job_of(view, record, catalog, &BTreeMap::new());
-        let updated = view
-            .updated_job(record, &bound, &wanted)
-            .map(|updated| planner.catalog.print(&updated));
+        let updated =
+            view.updated_job(record, &bound, &wanted).map(|updated| to_definitions(&updated));
         let is_altered = |key| request.settings.get(key) != submission.request.settings.get(key);
         if updated.is_none() && !ALTERABLE.into_iter().any(is_altered) {
             return Ok(false);

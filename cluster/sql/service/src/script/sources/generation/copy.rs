@@ -68,7 +68,7 @@ impl Generation {
     pub(in crate::script::sources) fn request(
         &mut self,
         (upstream, position): (&Arc<dyn Upstream>, &str),
-        (timeline, context): (&Timeline, &ConnectorContext),
+        context: &ConnectorContext,
     ) -> Option<impl Future<Output = Result<Copied>> + Send + use<>> {
         let Phase::Copying(copying) = &self.state.phase else { return None };
         let is_first = copying.after.is_none() && !copying.has_all_ranges;
@@ -77,7 +77,7 @@ impl Generation {
         {
             return None;
         }
-        let on_error = self.on_error(timeline);
+        let on_error = self.state.on_error;
         let range = match copying.doubtful.first() {
             _ if self.relation.key.is_empty() => KeyRange::All,
             _ if !copying.has_all_ranges => {

@@ -151,17 +151,12 @@ impl Generation {
         &self.state.misfits
     }
 
-    /// Release 0.3 could not take over the misfits of a table.
-    fn on_error(&self, timeline: &Timeline) -> OnError {
-        if timeline.uses_version_4() { self.state.on_error } else { OnError::Fail }
-    }
-
     /// Applies its policy to the misfits of changes. The error is the reason for which it must stop.
-    pub(super) fn admit(&self, changes: RowChanges, timeline: &Timeline) -> Result<RowChanges> {
+    pub(super) fn admit(&self, changes: RowChanges) -> Result<RowChanges> {
         if changes.misfits.is_empty() {
             Ok(changes)
         } else {
-            admit(changes, self.on_error(timeline), &self.relation)
+            admit(changes, self.state.on_error, &self.relation)
         }
     }
 
