@@ -1,1 +1,1 @@
-version = "0.4.0"
+version = "0.5.0"
