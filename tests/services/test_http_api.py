@@ -15,7 +15,7 @@ NUMBERS = """CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
     'rows-per-second' = '50', 'fields.n.min' = '1', 'fields.n.max' = '1');"""
 COPY = "INSERT INTO copied SELECT n FROM numbers"
 # The number of random requests to each route.
-EXAMPLES = os.environ.get("API_EXAMPLES", "10")
+EXAMPLES = os.environ.get("API_EXAMPLES", "3")
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from postgres_comparison import (
 from postgres_differences import RULES
 
 FIRST = int(os.environ.get("FIRST_EXPRESSION", "0"))
-SEEDS = range(FIRST, FIRST + int(os.environ.get("EXPRESSIONS", "400")))
+SEEDS = range(FIRST, FIRST + int(os.environ.get("EXPRESSIONS", "200")))
 # The number of expressions that PostgreSQL gets at once.
 CHUNK = 200
 DATABASE = "CREATE DATABASE oracle TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'"

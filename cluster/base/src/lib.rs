@@ -6,6 +6,7 @@
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
 //! - `backoff`: the delays between retries; `tls`: the TLS configurations of servers and clients
 //! - `sync`: locking without poisoning; `environment`: what a simulation replaces
+//! - `test_size`: the quick and the long form of tests
 
 #[doc(hidden)]
 pub mod backoff;
@@ -19,6 +20,8 @@ pub mod log_target;
 pub mod runtime;
 #[doc(hidden)]
 pub mod sync;
+#[doc(hidden)]
+pub mod test_size;
 pub mod threads;
 pub mod time;
 pub mod timeline;

@@ -12,6 +12,7 @@ use futures::TryStreamExt as _;
 use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutMode};
+use rainstorm_base::test_size;
 use rainstorm_cluster::fs::RemoteStore;
 use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, eventually};
@@ -25,10 +26,6 @@ const WRITERS: usize = 3;
 /// The file that all append to.
 const JOURNAL: &str = "journal";
 const LINE_BYTES: usize = 1000;
-
-pub(crate) fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap())
-}
 
 fn line(writer: usize, round: usize) -> String {
     format!("{writer} {round:width$}\n", width = LINE_BYTES - 3)
@@ -132,7 +129,8 @@ impl Load {
     /// for.
     pub(crate) async fn outage(&self) {
         self.wait_for_progress().await;
-        SystemClock.sleep(Duration::from_secs(setting("RAINSTORM_MASTERS_OUTAGE", 0))).await;
+        let outage = test_size::variable("RAINSTORM_MASTERS_OUTAGE").unwrap_or(0);
+        SystemClock.sleep(Duration::from_secs(outage)).await;
     }
 }
 
@@ -140,7 +138,7 @@ impl Load {
 async fn masters_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
     let (mut cluster, mut random) = (Cluster::of_three(program).await, StdRng::seed_from_u64(14));
     Load::during(cluster.store(), async |load| {
-        for kill in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
+        for kill in 0..test_size::count("RAINSTORM_MASTERS_KILLS", 2, 3) {
             let leader = cluster.settle(&MASTERS).await;
             let victim = if kill % 2 == 0 { &leader } else { MASTERS[random.random_range(0..3)] };
             cluster.kill(victim).await;

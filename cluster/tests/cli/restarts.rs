@@ -3,6 +3,7 @@
 //! `RAINSTORM_RESTARTS=300` repeats that more often than the test does by default.
 
 use futures::future::join_all;
+use rainstorm_base::test_size;
 use rainstorm_proto::membership::ListRequest;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_testing::{Cluster, eventually};
@@ -39,7 +40,7 @@ async fn restart_all(cluster: &mut Cluster) {
 
 #[tokio::test]
 async fn three_masters_and_three_workers_that_restart_at_once_form_one_cluster() {
-    let restarts = std::env::var("RAINSTORM_RESTARTS").map_or(3, |text| text.parse().unwrap());
+    let restarts = test_size::count("RAINSTORM_RESTARTS", 1, 3);
     let mut cluster = Cluster::of_three(program).await;
     cluster.grow(&NODES[3..]).await;
     for master in &NODES[..3] {

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
+use rainstorm_base::test_size;
 use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::faults::{Load, setting};
+use crate::faults::Load;
 use crate::{program, signal};
 
 const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
@@ -36,7 +37,7 @@ async fn nodes_are_killed_at_any_moment_and_a_disk_is_wiped_while_another_node_i
         std::fs::remove_dir_all(cluster.path("w2/sdfs")).unwrap();
         load.wait_for_progress().await;
         cluster.grow(&["w2", "w1"]).await;
-        for _ in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
+        for _ in 0..test_size::count("RAINSTORM_MASTERS_KILLS", 2, 3) {
             let victim = WORKERS[random.random_range(0..3)];
             cluster.kill(victim).await;
             load.wait_for_progress().await;

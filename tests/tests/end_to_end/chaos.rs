@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_base::test_size;
 use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_testing::{Cluster, Proxy, pause, retry, signal};
 use rand::rngs::StdRng;
@@ -88,14 +89,10 @@ pub(crate) fn trials() -> Vec<Trial> {
     vec![trial("chaos::tables_are_right_whatever_breaks", tables_are_right_whatever_breaks)]
 }
 
-fn from_environment(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
-    let faults = from_environment("RAINSTORM_CHAOS_FAULTS", FAULTS.len() as u64);
+    let faults = test_size::variable("RAINSTORM_CHAOS_FAULTS").unwrap_or(FAULTS.len() as u64);
     let now_ms = SystemClock.now_ms().unsigned_abs();
-    let seed = from_environment("RAINSTORM_CHAOS_SEED", now_ms % 1_000_000);
+    let seed = test_size::variable("RAINSTORM_CHAOS_SEED").unwrap_or(now_ms % 1_000_000);
     // Before, for a run that hangs.
     #[expect(clippy::print_stderr, reason = "the harness captures nothing")]
     {

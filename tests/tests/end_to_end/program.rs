@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_base::test_size;
 use rainstorm_testing::Cluster;
 use tokio::process::{Child, Command};
 
@@ -31,11 +32,14 @@ where
     })
 }
 
-/// Returns the variants of the case with this number. If `RAINSTORM_VARIANT` has a number, all but one are
-/// marked as ignored. Consecutive cases then run in different variants.
+/// Returns the variants of the case with this number. The quick form has only the variant that
+/// `RAINSTORM_VARIANT` selects, and reports the others as ignored. Consecutive cases run in different variants.
 pub(crate) fn variants(case: usize, trials: Vec<Trial>) -> Vec<Trial> {
-    let Ok(variable) = std::env::var("RAINSTORM_VARIANT") else { return trials };
-    let chosen = (variable.parse::<usize>().expect("a whole number") + case) % trials.len();
+    if test_size::is_long() {
+        return trials;
+    }
+    let first = test_size::variable("RAINSTORM_VARIANT").unwrap_or(0) as usize;
+    let chosen = (first + case) % trials.len();
     let mark = |(number, trial): (usize, Trial)| trial.with_ignored_flag(number != chosen);
     trials.into_iter().enumerate().map(mark).collect()
 }

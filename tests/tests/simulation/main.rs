@@ -22,15 +22,14 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use rainstorm_base::test_size;
 use tokio::process::Command;
 
-use crate::settings::{MISTAKE, Mistake, SEED, Settings, variable};
+use crate::settings::{MISTAKE, Mistake, SEED, Settings};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The number of seeds, unless `RAINSTORM_SIMULATION_SEEDS` sets it.
-const DEFAULT_SEEDS: u64 = 2;
 /// A planted mistake must be noticed in one of this many runs.
 const SEEDS_PER_MISTAKE: u64 = 20;
 /// The real time after which a run counts as hanging.
@@ -49,10 +48,10 @@ fn main() -> ExitCode {
     if let Some(settings) = Settings::from_variables() {
         run::run_and_exit(settings);
     }
-    let first = variable("RAINSTORM_SIMULATION_FIRST_SEED").unwrap_or(1);
-    let count = variable("RAINSTORM_SIMULATION_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let first = test_size::variable("RAINSTORM_SIMULATION_FIRST_SEED").unwrap_or(1);
+    let count = test_size::count("RAINSTORM_SIMULATION_SEEDS", 1, 10);
     let mut trials = Vec::new();
-    if let Some(minutes) = variable("RAINSTORM_SIMULATION_MINUTES") {
+    if let Some(minutes) = test_size::variable("RAINSTORM_SIMULATION_MINUTES") {
         let time = Duration::from_mins(minutes);
         trials.push(Trial::test("clients_see_the_model", move || run_for(first, time)));
     } else {

@@ -1,5 +1,7 @@
 //! The settings of one run, which its process gets as environment variables.
 
+use rainstorm_base::test_size;
+
 pub(crate) const SEED: &str = "RAINSTORM_SIMULATION_SEED";
 pub(crate) const MISTAKE: &str = "RAINSTORM_SIMULATION_MISTAKE";
 const WITHOUT: &str = "RAINSTORM_SIMULATION_WITHOUT";
@@ -40,7 +42,7 @@ impl Settings {
         let mistake = std::env::var(MISTAKE).unwrap_or_default();
         let without = std::env::var(WITHOUT).unwrap_or_default();
         Some(Self {
-            seed: variable(SEED)?,
+            seed: test_size::variable(SEED)?,
             mistake: Mistake::ALL.into_iter().find(|known| format!("{known:?}") == mistake),
             without: without.split(',').map(str::to_owned).collect(),
         })
@@ -50,8 +52,4 @@ impl Settings {
     pub(crate) fn includes(&self, kind: impl std::fmt::Debug) -> bool {
         !self.without.contains(&format!("{kind:?}"))
     }
-}
-
-pub(crate) fn variable(name: &str) -> Option<u64> {
-    Some(std::env::var(name).ok()?.parse().expect("the variable is a number"))
 }

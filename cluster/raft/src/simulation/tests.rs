@@ -1,5 +1,7 @@
 //! Raft under simulated faults.
 
+use rainstorm_base::test_size;
+
 use super::*;
 
 /// The duration of the fault phase of a run.
@@ -31,7 +33,7 @@ fn a_follower_that_has_lost_the_end_of_its_log_gets_it_again() {
 
 #[test]
 fn nodes_agree_whatever_happens() {
-    for_each_seed(1000, |seed| _ = run(seed, None));
+    for_each_seed(if test_size::is_long() { 1000 } else { 30 }, |seed| _ = run(seed, None));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_base::test_size;
 use rainstorm_raft::simulation::{World, for_each_seed};
 use rainstorm_raft::{Content, Entry};
 use rand::rngs::StdRng;
@@ -241,7 +242,8 @@ fn history(seed: u64, reads_stale: bool) -> History {
 
 #[test]
 fn histories_are_linearizable() {
-    for_each_seed(100, |seed| {
+    let seeds = if test_size::is_long() { 100 } else { 30 };
+    for_each_seed(seeds, |seed| {
         let history = history(seed, false);
         assert!(is_linearizable(&history), "{history:#?}");
     });

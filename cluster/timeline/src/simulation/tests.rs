@@ -1,11 +1,9 @@
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 
-use super::{Planted, Simulation};
+use rainstorm_base::test_size;
 
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().expect("a number"))
-}
+use super::{Planted, Simulation};
 
 /// Returns the situations that have occurred in a run, or the message of its failure.
 fn run(seed: u64, planted: Option<Planted>) -> Result<Vec<&'static str>, String> {
@@ -15,8 +13,9 @@ fn run(seed: u64, planted: Option<Planted>) -> Result<Vec<&'static str>, String>
 
 #[test]
 fn views_are_exact_and_keep_up_whatever_fails() {
-    let count = number("RAINSTORM_TIMELINE_SEEDS").unwrap_or(100);
-    let seeds = number("RAINSTORM_TIMELINE_SEED").map_or(0..count, |seed| seed..seed + 1);
+    let count = test_size::count("RAINSTORM_TIMELINE_SEEDS", 30, 100);
+    let seeds =
+        test_size::variable("RAINSTORM_TIMELINE_SEED").map_or(0..count, |seed| seed..seed + 1);
     let (mut seen, mut failures) = (BTreeSet::new(), Vec::new());
     for seed in seeds.clone() {
         match run(seed, None) {

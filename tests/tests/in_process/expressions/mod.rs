@@ -12,16 +12,16 @@ mod grammar;
 
 use std::collections::BTreeMap;
 
+use rainstorm_base::test_size;
 use rainstorm_core::semantics::Dialect;
 
 use self::engines::Engines;
 use self::expression::Expression;
 use self::forms::{Agreement, Fault, check};
 use self::grammar::Grammar;
-use crate::plans::{on_thread, variable};
+use crate::plans::on_thread;
 
 const SEED: u64 = 1;
-const CASES: u64 = 400;
 /// The most variants of an expression that are tried to make it smaller.
 const MAX_SHRINKING_STEPS: usize = 60;
 
@@ -42,8 +42,8 @@ fn optimized_expressions_keep_their_values_in_the_postgres_dialect() {
 
 #[expect(clippy::print_stdout, reason = "a long run shows its faults as it finds them")]
 fn check_all(dialect: Dialect) {
-    let first = variable("RAINSTORM_EXPRESSIONS_SEED", SEED);
-    let cases = variable("RAINSTORM_EXPRESSIONS_CASES", CASES);
+    let first = test_size::variable("RAINSTORM_EXPRESSIONS_SEED").unwrap_or(SEED);
+    let cases = test_size::count("RAINSTORM_EXPRESSIONS_CASES", 80, 400);
     let checked = on_thread(move || {
         let (grammar, engines) = (Grammar::read(dialect), Engines::new(dialect));
         let mut agreements = BTreeMap::<Agreement, u64>::new();

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use arrow::array::AsArray;
 use arrow::datatypes::Int8Type;
 use arrow::util::display::array_value_to_string;
+use rainstorm_base::test_size;
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 
 use super::testbed::{Testbed, script, with};
@@ -98,8 +99,7 @@ fn random_join(random: &mut Random) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_joins_give_the_rows_of_their_written_order() {
     let (testbed, mut reordered) = (Testbed::start().await, 0);
-    let cases =
-        std::env::var("RAINSTORM_PLANS_CASES").map_or(60, |it| it.parse().expect("a number"));
+    let cases = test_size::count("RAINSTORM_PLANS_CASES", 30, 60);
     for seed in 0..cases {
         let mut random = Random::new(seed);
         let (tables, from) = (random_tables(&mut random), random_join(&mut random));

@@ -4,7 +4,7 @@ use num_bigint::BigInt;
 
 use super::engine::{plan, run};
 use super::random::Random;
-use super::{SEED, on_thread, variable};
+use super::{case_count, first_seed, on_thread};
 
 /// A value of `DECIMAL(precision, scale)`.
 struct Decimal {
@@ -101,7 +101,7 @@ fn check(seed: u64) {
 
 #[test]
 fn decimal_arithmetic_is_exact_or_rounded_to_the_nearest() {
-    let (seed, cases) =
-        (variable("RAINSTORM_PLANS_SEED", SEED), variable("RAINSTORM_PLANS_CASES", 400));
+    let seed = first_seed();
+    let cases = case_count(400);
     on_thread(move || (seed..seed + cases).for_each(check)).join().expect("no difference");
 }

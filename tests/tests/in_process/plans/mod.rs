@@ -27,6 +27,8 @@ mod zoned_windows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use rainstorm_base::test_size;
+
 use self::case::{Case, Difference, Outcome};
 use self::random::Random;
 
@@ -45,9 +47,12 @@ struct Found {
     count: u64,
 }
 
-pub(crate) fn variable(name: &str, otherwise: u64) -> u64 {
-    let value = std::env::var(name).ok();
-    value.map_or(otherwise, |value| value.parse().expect("a whole number"))
+fn first_seed() -> u64 {
+    test_size::variable("RAINSTORM_PLANS_SEED").unwrap_or(SEED)
+}
+
+fn case_count(long: u64) -> u64 {
+    test_size::count("RAINSTORM_PLANS_CASES", 30, long)
 }
 
 fn check(seeds: impl Iterator<Item = u64>, make: fn(&mut Random) -> Case) -> Found {
@@ -114,8 +119,8 @@ fn random_queries_work_with_decimals_nested_types_and_time_zones() {
 
 #[expect(clippy::print_stdout, reason = "a test tells its seed")]
 fn check_all(make: fn(&mut Random) -> Case, cases: u64) {
-    let seed = variable("RAINSTORM_PLANS_SEED", SEED);
-    let cases = variable("RAINSTORM_PLANS_CASES", cases);
+    let seed = first_seed();
+    let cases = case_count(cases);
     println!("seed {seed}, {cases} cases");
     let threads = (0..THREADS).map(|thread| {
         let seeds = (seed..seed + cases).filter(move |seed| seed % THREADS == thread);

@@ -9,7 +9,7 @@ use super::engine::{AMPLE_BYTES, Emitted, plan, run_restored, run_within};
 use super::random::Random;
 use super::table::OPEN_MS;
 use super::value::{START_MS, Value};
-use super::{SEED, on_thread, variable};
+use super::{case_count, first_seed, on_thread};
 
 /// A row. Its `id` is also its time in milliseconds, and is unique within its key and table.
 #[derive(Debug, Clone, Copy)]
@@ -218,8 +218,8 @@ fn check(seed: u64, make: fn(&mut Random) -> (String, Lines)) -> usize {
 }
 
 fn check_all(make: fn(&mut Random) -> (String, Lines)) {
-    let (seed, cases) =
-        (variable("RAINSTORM_PLANS_SEED", SEED), variable("RAINSTORM_PLANS_CASES", 150));
+    let seed = first_seed();
+    let cases = case_count(150);
     let rows = on_thread(move || (seed..seed + cases).map(|seed| check(seed, make)).sum::<usize>());
     assert!(rows.join().expect("no difference") > 0);
 }

@@ -9,7 +9,7 @@ use super::engine::{AMPLE_BYTES, Emitted, plan, run_restored, run_within};
 use super::random::Random;
 use super::tree::Cut;
 use super::value::Value;
-use super::{SEED, on_thread, variable};
+use super::{case_count, first_seed, on_thread};
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -123,7 +123,7 @@ fn check(seed: u64) {
 
 #[test]
 fn windows_follow_local_time_when_the_clocks_change() {
-    let (seed, cases) =
-        (variable("RAINSTORM_PLANS_SEED", SEED), variable("RAINSTORM_PLANS_CASES", 120));
+    let seed = first_seed();
+    let cases = case_count(120);
     on_thread(move || (seed..seed + cases).for_each(check)).join().expect("no difference");
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use rainstorm_base::test_size;
+
 use super::*;
 
-/// The number of seeds, unless `RAINSTORM_SWIM_SEEDS` sets it.
-const SEEDS: u64 = 200;
 /// The time after the last fault by which all views must have converged.
 const SETTLED: Duration = Duration::from_secs(30);
 
@@ -152,7 +152,7 @@ fn run(seed: u64) -> String {
 
 #[test]
 fn membership_converges_after_any_faults() {
-    let seeds = std::env::var("RAINSTORM_SWIM_SEEDS").map_or(SEEDS, |text| text.parse().unwrap());
+    let seeds = test_size::count("RAINSTORM_SWIM_SEEDS", 40, 200);
     for seed in 0..seeds {
         run(seed);
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use rainstorm_base::disk::Space;
+use rainstorm_base::test_size;
 use rainstorm_base::time::Clock as _;
 use uuid::Uuid;
 
@@ -198,7 +199,7 @@ async fn decommission(world: &World, node: Uuid) {
 
 #[test]
 fn no_acknowledged_chunk_is_lost_or_dropped_too_early_and_all_garbage_goes() {
-    let seeds = std::env::var("RAINSTORM_CHUNKS_SEEDS").map_or(8, |text| text.parse().unwrap());
+    let seeds = test_size::count("RAINSTORM_CHUNKS_SEEDS", 4, 8);
     let writes: usize = (0..seeds).map(|seed| History::run(seed).len()).sum();
     assert!(writes as u64 > 10 * seeds, "only {writes} writes");
 }

@@ -20,7 +20,7 @@ use super::case::said;
 use super::engine::{Changes, plan, run, run_batch};
 use super::random::Random;
 use super::value::Value;
-use super::{SEED, on_thread, variable};
+use super::{case_count, first_seed, on_thread};
 
 const REFUSED_PERCENT_MAX: u64 = 2;
 const TABLES: [&str; 3] = ["a", "b", "c"];
@@ -175,8 +175,8 @@ fn check(seed: u64, found: &mut Found) {
 
 #[test]
 fn subqueries_in_any_position_are_evaluated_for_each_outer_row() {
-    let (seed, cases) =
-        (variable("RAINSTORM_PLANS_SEED", SEED), variable("RAINSTORM_PLANS_CASES", 200));
+    let seed = first_seed();
+    let cases = case_count(200);
     let checked = on_thread(move || {
         let mut found = Found::default();
         (seed..seed + cases).for_each(|seed| check(seed, &mut found));

@@ -9,6 +9,7 @@ mod model;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rainstorm_base::test_size;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
@@ -325,12 +326,8 @@ fn run(seed: u64, trace: Option<Vec<String>>) -> World {
 
 #[test]
 fn lookups_agree_with_a_sorted_map_whatever_happened() {
-    let seeds = match std::env::var("RAINSTORM_RING_SEED") {
-        Ok(seed) => vec![seed.parse().expect("a seed")],
-        Err(_) => (0..std::env::var("RAINSTORM_RING_SEEDS")
-            .map_or(100, |it| it.parse().expect("a number")))
-            .collect(),
-    };
+    let count = test_size::count("RAINSTORM_RING_SEEDS", 15, 100);
+    let seeds = test_size::variable("RAINSTORM_RING_SEED").map_or(0..count, |seed| seed..seed + 1);
     for seed in seeds {
         let ran = std::panic::catch_unwind(|| run(seed, None));
         assert!(ran.is_ok(), "RAINSTORM_RING_SEED={seed} shows it");
