@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures::stream::{MapErr, TryStreamExt as _};
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::failure::describe_failure;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -120,6 +121,7 @@ fn session_of(user: &Identity, name: &str) -> String {
     format!("{}/{name}", user.id)
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl Client for Calls {
     type ExecuteStream = Relayed<ExecuteEvent>;
@@ -182,6 +184,7 @@ impl Client for Calls {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl Statements for Calls {
     type RunStream = Relayed<RunEvent>;
@@ -201,6 +204,7 @@ impl Statements for Calls {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl Sessions for Calls {
     async fn open_session(&self, request: Request<OpenSessionRequest>) -> Reply<OpenSessionReply> {

@@ -7,6 +7,7 @@ use object_store::path::Path;
 use rainstorm_core::graph::{JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_macros::boxed;
 
 use crate::checkpoint::manifest::{Head, Manifest};
 use crate::checkpoint::outline::{self, Outline, Start};
@@ -128,6 +129,7 @@ pub fn check_nothing_repeats(graph: &JobGraph, head: &Head, saved: &Manifest) ->
 ///
 /// # Errors
 /// `Restore` if it does not exist; `Storage`.
+#[boxed]
 pub async fn read_savepoint(store: &dyn ObjectStore, path: &str) -> Result<Manifest> {
     read_manifest(store, &Path::from(path)).await?.ok_or_else(|| Error::Restore {
         what: format!("savepoint {path}"),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_core::Result;
+use rainstorm_macros::boxed;
 
 use crate::context::Context;
 use crate::driver::JobRunner;
@@ -30,6 +31,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// If the records of earlier leaders cannot be read.
+    #[boxed]
     pub async fn open(node: Context, term: u64) -> Result<Self> {
         let jobs = Arc::new(Jobs::after(node.job_records().past_jobs().await?, term));
         let workers = Workers::new(&node);

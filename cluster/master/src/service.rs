@@ -2,6 +2,7 @@
 
 use rainstorm_core::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
+use rainstorm_macros::boxed;
 use rainstorm_proto::master::alignment_server::Alignment;
 use rainstorm_proto::master::master_server::Master as MasterService;
 use rainstorm_proto::master::report_request::Report;
@@ -24,6 +25,7 @@ impl WorkerService {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl MasterService for WorkerService {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
@@ -78,6 +80,7 @@ impl MasterService for WorkerService {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl Alignment for WorkerService {
     async fn align(&self, request: Request<AlignRequest>) -> Result<Response<AlignReply>, Status> {

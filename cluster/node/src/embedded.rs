@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rainstorm_base::time::{ClockRef, SystemClock};
+use rainstorm_macros::boxed;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -51,6 +52,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the data directory is in use or damaged, or something cannot be started.
+    #[boxed]
     pub async fn start(config: Config) -> Result<Self, StartError> {
         Self::start_with(config, node::ClientAccess::default()).await
     }
@@ -59,6 +61,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`start`](Self::start).
+    #[boxed]
     pub async fn start_with(
         config: Config,
         access: node::ClientAccess,
@@ -96,6 +99,7 @@ impl Cluster {
     }
 
     /// Stops all jobs and releases the data directory.
+    #[boxed]
     pub async fn stop(self) {
         self.node.stop().await;
     }

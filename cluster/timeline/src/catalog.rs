@@ -10,6 +10,7 @@ use object_store::ObjectStore;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::time::ClockRef;
+use rainstorm_macros::boxed;
 
 use crate::log::Log;
 use crate::state::record::{CatalogHead, Entry};
@@ -38,6 +39,7 @@ impl WithCatalog {
 ///
 /// # Errors
 /// If the timeline cannot be read.
+#[boxed]
 pub async fn stored_catalog(
     store: &Arc<dyn ObjectStore>,
     clock: &ClockRef,
@@ -55,6 +57,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`write`](Self::write).
+    #[boxed]
     pub async fn commit_catalog(
         &self,
         head: CatalogHead,

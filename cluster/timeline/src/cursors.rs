@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rainstorm_core::connector::timeline::{Cursor, Definition, Timestamp};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Reply, Snapshot};
 
 use crate::follow::Follower;
@@ -52,6 +53,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if the relation cannot be loaded, or the cursor cannot be stored.
+    #[boxed]
     pub async fn open_cursor(
         self: &Arc<Self>,
         name: &str,
@@ -149,6 +151,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If the record cannot be stored.
+    #[boxed]
     pub async fn release(&self, name: &str, held: &HeldCursor, needed: &Needed) -> Result<()> {
         let is_running = held.is_running || self.followers.cursors.names().contains(name);
         let entries = releases(&self.shared().state, name, held, needed, is_running);

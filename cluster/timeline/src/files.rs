@@ -8,6 +8,7 @@ use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_builtin::http::StoredLog;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Change, Difference, Files, Part, StoredTable};
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
@@ -270,6 +271,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If the record cannot be stored.
+    #[boxed]
     pub async fn remove(&self, url: &str) -> Result<()> {
         if let Ok(handle) = self.with(url, |relation| Arc::clone(&relation.handle)) {
             let alone = Alone::lock(&handle).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Change, Snapshot};
 use tokio::sync::watch;
 
@@ -29,6 +30,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if the relation's files cannot be listed.
+    #[boxed]
     pub async fn follow(
         self: &Arc<Self>,
         relation: &Arc<Definition>,
@@ -132,6 +134,7 @@ impl Follower {
     ///
     /// # Errors
     /// If the master no longer leads, or the relation has been dropped.
+    #[boxed]
     pub async fn changed(&mut self) -> Result<()> {
         let position = |relation: &mut crate::state::relation::Relation| {
             relation.followers.get(&self.number).map(|position| position.changed)

@@ -11,6 +11,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Change, Part, Snapshot, net};
 
 use crate::caching::with_uncommitted;
@@ -42,6 +43,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If its files cannot be listed, or the record cannot be stored.
+    #[boxed]
     pub async fn set_history(
         self: &Arc<Self>,
         relation: &Arc<Definition>,
@@ -55,6 +57,7 @@ impl Timeline {
 
     /// Starts the default history of a relation that has none, so that a new subscriber can resume from
     /// its first position. If that fails, the subscription still works, and maintenance tries again.
+    #[boxed]
     pub async fn prepare_subscription(&self, relation: &Definition) {
         if let Err(error) = self.start_default_history(relation.url()).await {
             tracing::debug!(table = relation.name, %error, "cannot start the default history");
@@ -66,6 +69,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If its files cannot be listed, or the record cannot be stored.
+    #[boxed]
     pub async fn record(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
         let url = &self.load(relation).await?.url;
         let entries = self.with(url, |relation| relation.definition_entries())?;
@@ -83,6 +87,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If its files cannot be listed.
+    #[boxed]
     pub async fn history(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<HistoryStatus> {
         let url = &self.load(relation).await?.url;
         let state = &self.shared().state;
@@ -159,6 +164,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Invalid` if the timestamp is beyond the history; `Storage`.
+    #[boxed]
     pub async fn follow_after(
         self: &Arc<Self>,
         relation: &Definition,
@@ -179,6 +185,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Invalid` if the timestamp is beyond the history; `Storage`; `Memory`.
+    #[boxed]
     pub async fn rows_at(
         self: &Arc<Self>,
         relation: &Definition,

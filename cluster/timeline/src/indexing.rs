@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{DIRECTORY, Definition};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Snapshot, StoredTable};
 
 use crate::timeline::Timeline;
@@ -22,6 +23,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`, `ProcessMemory`. The first query that needs a missing run builds it.
+    #[boxed]
     pub async fn set_indexes(
         self: &Arc<Self>,
         relation: &Arc<Definition>,
@@ -41,6 +43,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn index_bytes(&self, relation: &Definition, columns: &[usize]) -> Result<u64> {
         self.indexes.stored_bytes(relation, columns).await
     }
@@ -49,6 +52,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn estimated_index_bytes(&self, rows: &Snapshot, columns: &[usize]) -> Result<u64> {
         Box::pin(self.indexes.estimated_bytes(rows, columns)).await
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Snapshot};
 
 use crate::state::record::{Entries, Entry};
@@ -31,6 +32,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if its files cannot be listed.
+    #[boxed]
     pub async fn mirrored_rows(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<Snapshot> {
         self.latest(&self.load(relation).await?.url)
     }
@@ -39,6 +41,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`write`](Self::write).
+    #[boxed]
     pub async fn write_mirror(self: &Arc<Self>, writes: Vec<MirrorWrite>) -> Result<Timestamp> {
         self.write_mirror_steps(vec![writes]).await
     }
@@ -48,6 +51,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`write`](Self::write).
+    #[boxed]
     pub async fn write_mirror_steps(
         self: &Arc<Self>,
         steps: Vec<Vec<MirrorWrite>>,

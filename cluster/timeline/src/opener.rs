@@ -5,6 +5,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
+use rainstorm_macros::boxed;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
@@ -48,6 +49,7 @@ impl Opener {
     ///
     /// # Errors
     /// If its log cannot be read, or this master no longer leads.
+    #[boxed]
     pub async fn open(self: &Arc<Self>) -> Result<Arc<Timeline>> {
         if let Some(timeline) = self.if_open() {
             return Ok(timeline);

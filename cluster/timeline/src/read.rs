@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use rainstorm_builtin::http::log_definition;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Reply, Request, Snapshot, TimelineClient};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -61,6 +62,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Invalid` if `floor` is in the future or a relation has been dropped; `Storage`.
+    #[boxed]
     pub async fn read(
         self: &Arc<Self>,
         relations: &[Arc<Definition>],
@@ -110,6 +112,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`read`](Self::read).
+    #[boxed]
     pub async fn read_files(
         self: &Arc<Self>,
         relations: &[Arc<Definition>],
@@ -124,6 +127,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`read`](Self::read).
+    #[boxed]
     pub async fn hold_files(
         self: &Arc<Self>,
         relations: &[Arc<Definition>],
@@ -157,6 +161,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If this master no longer leads.
+    #[boxed]
     pub async fn confirmed_now(&self) -> Result<Timestamp> {
         // If that record is this leader's own, it is committed after this call began.
         let next_record = self.shared().state.next_record();
@@ -170,6 +175,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `External` if the job must restart from its last checkpoint.
+    #[boxed]
     pub async fn answer(self: &Arc<Self>, request: Request) -> Result<Reply> {
         let url = match &request {
             Request::Follow { after, name } => return Box::pin(self.advance(after, name)).await,
@@ -237,6 +243,7 @@ impl Timeline {
 #[derive(Debug)]
 pub(crate) struct LocalClient(pub(crate) Arc<Timeline>);
 
+#[boxed]
 #[async_trait]
 impl TimelineClient for LocalClient {
     async fn call(&self, request: Request) -> Result<Reply> {

@@ -15,6 +15,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Epoch, Generation, JobId, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::StoredTable;
 use rainstorm_sdfs::is_using_reserve;
 
@@ -213,6 +214,7 @@ struct Rounds {
     table: Table,
 }
 
+#[boxed]
 #[async_trait]
 impl BackgroundMaintenance for Rounds {
     fn idle_interval(&self) -> Duration {

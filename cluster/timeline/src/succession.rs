@@ -9,6 +9,7 @@ use std::time::Duration;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_core::connector::view_errors::{self, ErrorCounts};
+use rainstorm_macros::boxed;
 use rainstorm_relation::Snapshot;
 
 use crate::follow::Follower;
@@ -39,6 +40,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if its files cannot be listed.
+    #[boxed]
     pub async fn hold_view(self: &Arc<Self>, view: &Arc<Definition>) -> Result<Option<HeldView>> {
         let handle = self.load(view).await?;
         let held = self.change(|shared| {
@@ -66,6 +68,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If the record cannot be stored.
+    #[boxed]
     pub async fn succeed(&self, predecessor: &str, successor: &str) -> Result<()> {
         let entries = self.succession(predecessor, successor);
         if entries.is_empty() { Ok(()) } else { self.commit(entries, ()).await.map(drop) }
@@ -135,6 +138,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`read`](Self::read).
+    #[boxed]
     pub async fn await_switch(self: &Arc<Self>, view: &Arc<Definition>) -> Result<()> {
         while self.shared().state.is_switching(view.url()) {
             let since = self.with(view.url(), |known| known.stored.since())?;

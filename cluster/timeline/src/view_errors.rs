@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Following, Timestamp};
 use rainstorm_core::connector::view_errors::{self, ErrorCounts};
+use rainstorm_macros::boxed;
 use rainstorm_relation::ErrorChanges;
 
 use crate::state::State;
@@ -24,6 +25,7 @@ impl Timeline {
     /// # Errors
     /// If the record cannot be stored.
     #[doc(hidden)]
+    #[boxed]
     pub async fn define_errors(&self, view: &str) -> Result<()> {
         let entries = self.shared().state.entries_to_define_errors(view);
         if entries.is_empty() { Ok(()) } else { self.commit(entries, ()).await.map(drop) }

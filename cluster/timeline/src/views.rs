@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::select_all;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{ErrorChanges, Part};
 use tokio::sync::{mpsc, watch};
 
@@ -72,6 +73,7 @@ impl Drop for Attachment {
 
 impl ViewJob {
     /// Waits for the next tick. It is cancel safe.
+    #[boxed]
     pub async fn next_tick(&mut self) -> Timestamp {
         match self.ticks.recv().await {
             Some(tick) => tick,
@@ -176,6 +178,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if the files of an input cannot be listed, or the record cannot be stored.
+    #[boxed]
     pub async fn define_view(
         self: &Arc<Self>,
         view: &Arc<Definition>,
@@ -206,6 +209,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if its files cannot be listed, or the record cannot be stored.
+    #[boxed]
     pub async fn adopt_view(
         self: &Arc<Self>,
         view: &Arc<Definition>,
@@ -310,6 +314,7 @@ impl Timeline {
     }
 
     /// Waits until a view is [broken](Self::why_broken), and forever if there is no such view.
+    #[boxed]
     pub async fn broken(&self, url: &str) {
         if let Ok(mut broken) = self.with(url, |view| view.handle.broken.subscribe())
             && broken.wait_for(Option::is_some).await.is_ok()
@@ -342,6 +347,7 @@ impl Timeline {
 
     /// Waits until [`has_changed`](Self::has_changed) holds, and forever if the view has no managed
     /// input.
+    #[boxed]
     pub async fn input_changed(&self, url: &str, after: Timestamp) {
         let inputs = self.changes_of_ancestors(url).into_iter().map(|mut changed| {
             Box::pin(async move { _ = changed.wait_for(|at| *at > after).await })

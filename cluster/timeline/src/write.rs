@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Files, Part, Snapshot};
 
 use crate::files::{Alone, dropped};
@@ -54,6 +55,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage` if a table's files cannot be listed, or written for another definition.
+    #[boxed]
     pub async fn lock(self: &Arc<Self>, tables: &[(Arc<Definition>, Access)]) -> Result<Locks> {
         let mut wanted = BTreeMap::new();
         for (table, access) in tables {
@@ -216,6 +218,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If its files cannot be read, or the record cannot be stored.
+    #[boxed]
     pub async fn define_log(self: &Arc<Self>, log: &Arc<Definition>, end_row: u64) -> Result<()> {
         let handle = self.load(log).await?;
         if self.with(log.url(), |relation| relation.stored.rows >= end_row)? {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::Route;
@@ -60,6 +61,7 @@ impl GrpcMaster {
     ///
     /// # Errors
     /// If the master cannot be reached. No tasks move in that case.
+    #[boxed]
     pub async fn drain(&self, worker_id: &str) -> Result<(), Status> {
         let worker_id = worker_id.to_owned();
         self.client().1.drain(DrainRequest { worker_id }).await.map(|_| ())

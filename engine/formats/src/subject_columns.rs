@@ -3,6 +3,7 @@
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::format::message::CodecSpec;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use crate::registry::options::{USE_LATEST, declared_schema, subject_name};
 use crate::registry::{Registry, SchemaType};
@@ -27,6 +28,7 @@ pub fn has_subject(format: &str) -> bool {
 ///
 /// The detected options make a sink write with the subject's schema, instead of adding a version.
 #[doc(hidden)]
+#[boxed]
 pub async fn subject_columns(
     format: &str,
     spec: &CodecSpec,

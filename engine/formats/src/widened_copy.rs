@@ -18,6 +18,7 @@ use parquet::file::metadata::{
 use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use crate::encoder::{parquet_properties, parquet_writer};
 use crate::parquet::fetch::ParquetBytes;
@@ -43,6 +44,7 @@ impl WidenedCopy {
     ///
     /// # Errors
     /// If the source cannot be read.
+    #[boxed]
     pub async fn open(
         store: Arc<dyn ObjectStore>,
         file: ObjectMeta,
@@ -80,6 +82,7 @@ impl WidenedCopy {
     ///
     /// # Errors
     /// If the source cannot be read.
+    #[boxed]
     pub async fn copy_group(&mut self, added: &[ArrayRef]) -> Result<Vec<u8>> {
         let columns = self.metadata.row_group(self.next_group).columns().iter();
         let ranges = columns.map(ColumnChunkMetaData::byte_range);

@@ -9,6 +9,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::part::Part;
@@ -50,6 +51,7 @@ impl Change {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn split(
         &self,
         after: Timestamp,

@@ -11,6 +11,7 @@ use rainstorm_core::batch::{Batch, record_batch, views};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, adapt};
+use rainstorm_macros::boxed;
 use rainstorm_table::write::encoder::PartEncoder;
 use rainstorm_table::write::part::{Content, Part as PartFile};
 use rainstorm_table::write::spool::Spool;
@@ -84,6 +85,7 @@ impl PartWriter {
     ///
     /// # Errors
     /// `Storage`; `MalformedRow`, `Invalid` or `Compute` if the files cannot hold a row.
+    #[boxed]
     pub async fn push(&mut self, batch: Batch) -> Result<()> {
         if batch.is_empty() {
             return Ok(());
@@ -122,6 +124,7 @@ impl PartWriter {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn finish(&mut self) -> Result<Vec<Part>> {
         self.consolidate().await?;
         let has_files = self.open.is_some() || !self.closed.is_empty();

@@ -17,6 +17,7 @@ use object_store::path::Path;
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::maintenance::RetainedCheckpoints;
 use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_macros::boxed;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -59,6 +60,7 @@ pub struct WriterCheckpoints {
 
 impl WriterCheckpoints {
     /// Reads the records. They cover the commits that were read before this call.
+    #[boxed]
     pub async fn read(root: &TableRoot) -> Result<Self> {
         let mut all = Self::default();
         for (number, (_, record)) in
@@ -71,6 +73,7 @@ impl WriterCheckpoints {
     }
 
     /// Stores the retained checkpoints of a job's sink, or deletes its record if there are none.
+    #[boxed]
     pub async fn record(
         root: &TableRoot,
         sink: OperatorId,

@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use object_store::ObjectMeta;
 use object_store::path::Path;
 use rainstorm_core::Result;
+use rainstorm_macros::boxed;
 
 use super::commit::log::{CommitLog, Entry, Since};
 use super::commit::names::{is_rewritten, is_written_by_job, job_of};
@@ -29,6 +30,7 @@ pub struct Selection {
 impl Selection {
     /// Finds the table that a path without a log of its own selects from, and reads its log.
     /// `listed` are the files that the path matches.
+    #[boxed]
     pub async fn find(
         path: &TableRoot,
         listed: &[ObjectMeta],
@@ -90,6 +92,7 @@ impl Selection {
 
 /// Reads the log that covers a path: its own, or that of the table that it selects from. Returns
 /// the log with its directory.
+#[boxed]
 pub async fn covering_log(path: &TableRoot) -> Result<Option<(TableRoot, CommitLog)>> {
     if !path.is_pattern() {
         if path.single_file().await?.is_some() {
@@ -105,6 +108,7 @@ pub async fn covering_log(path: &TableRoot) -> Result<Option<(TableRoot, CommitL
 
 /// Returns the table that has a partition at `path`, if that table is compacted by default and the
 /// directory has no log of its own.
+#[boxed]
 pub async fn table_above(path: &TableRoot) -> Result<Option<TableRoot>> {
     if path.enclosing().is_empty() {
         return Ok(None);

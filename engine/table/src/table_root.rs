@@ -13,6 +13,7 @@ use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::storage::{Storage, s3};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::commit::locations;
 use super::commit::log::{CommitLog, Since};
@@ -145,6 +146,7 @@ impl TableRoot {
     ///
     /// # Errors
     /// `Invalid` if there are neither files nor commits.
+    #[boxed]
     pub async fn files(&self) -> Result<Vec<ObjectMeta>> {
         let mut log = CommitLog::default();
         let mut files = self.files_so_far(&mut log).await?;
@@ -164,6 +166,7 @@ impl TableRoot {
     }
 
     /// Returns the same files as [`Self::files_so_far`], and the objects that are skipped.
+    #[boxed]
     pub async fn listing(&self, log: &mut CommitLog) -> Result<Listing> {
         // A concurrent overwrite may delete files between two listings.
         const ATTEMPTS: usize = 4;
@@ -209,6 +212,7 @@ impl TableRoot {
 
     /// Returns whether a file keeps the path from being a directory. An empty object in a cloud does not,
     /// because some tools mark a directory with one.
+    #[boxed]
     pub async fn is_taken_by_file(&self) -> Result<bool> {
         Ok(self.single_file().await?.is_some_and(|file| file.size > 0 || !self.is_in_cloud()))
     }
@@ -313,6 +317,7 @@ impl TableRoot {
     }
 
     /// Returns a file's metadata, or `None` if it does not exist.
+    #[boxed]
     pub async fn head(&self, path: &Path) -> Result<Option<ObjectMeta>> {
         if path.is_root() {
             return Ok(None);
@@ -328,6 +333,7 @@ impl TableRoot {
     }
 
     /// Reads a small file whole; `None` if there is none.
+    #[boxed]
     pub async fn get(&self, path: &Path) -> Result<Option<Bytes>> {
         let found = match self.store.get(path).await {
             Ok(found) => found.bytes().await,
@@ -339,6 +345,7 @@ impl TableRoot {
     }
 
     /// Deletes files, some of which may be gone.
+    #[boxed]
     pub async fn delete(&self, paths: Vec<Path>) -> Result<()> {
         let delete = |path: Path| async move {
             match self.store.delete(&path).await {
@@ -361,6 +368,7 @@ impl TableRoot {
     }
 
     /// Finds a file by its identity: under its name, or another one in the same directory.
+    #[boxed]
     pub async fn find(&self, path: &Path, identity: &str) -> Result<Option<ObjectMeta>> {
         let is_it = |file: &ObjectMeta| self.identity_of(file) == identity;
         if let Some(file) = self.head(path).await?.filter(is_it) {
@@ -370,6 +378,7 @@ impl TableRoot {
     }
 
     /// Lists the directory that contains `path`.
+    #[boxed]
     pub async fn beside(&self, path: &Path) -> Result<Vec<ObjectMeta>> {
         let mut names: Vec<_> = path.parts().collect();
         names.pop();
@@ -383,6 +392,7 @@ impl TableRoot {
 
     /// Reads a range of the file with this identity, even if it has been renamed, and updates the
     /// name and etag in `file`. Returns `None` if the file is gone.
+    #[boxed]
     pub async fn read(
         &self,
         file: &mut ObjectMeta,
@@ -410,6 +420,7 @@ impl TableRoot {
     }
 
     /// Lists the files below a directory by their names relative to the table, without system data.
+    #[boxed]
     pub async fn list(&self, path: &Path) -> Result<BTreeMap<String, ObjectMeta>> {
         Ok(self.by_name(self.list_user_files(path).await?.0))
     }

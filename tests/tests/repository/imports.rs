@@ -11,6 +11,7 @@ const CRATES: &[&str] = &[
     "proto",
     "cluster/allocator",
     "cluster/base",
+    "cluster/macros",
     "cluster/net",
     "cluster/raft",
     "cluster/membership",

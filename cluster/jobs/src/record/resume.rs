@@ -7,6 +7,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Epoch, Error, ErrorKind, Result};
+use rainstorm_macros::boxed;
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 
@@ -22,6 +23,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if the record or a `head` cannot be read.
+    #[boxed]
     pub async fn resume_request(
         &self,
         name: &str,
@@ -55,6 +57,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`. A damaged checkpoint is skipped, because the restore itself reports it.
+    #[boxed]
     pub async fn semantics(
         &self,
         name: &str,
@@ -69,6 +72,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`. A damaged checkpoint is skipped, because it cannot be restored.
+    #[boxed]
     pub async fn latest_manifests(&self, name: &str, writer: &str) -> Result<Vec<Manifest>> {
         self.manifests(name, Restore { epoch: 0 }, writer).await
     }
@@ -78,6 +82,7 @@ impl JobRecords {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn checkpoints(
         &self,
         name: &str,
@@ -92,6 +97,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`. A damaged checkpoint is skipped, because the restore itself reports it.
+    #[boxed]
     pub async fn manifests(
         &self,
         name: &str,
@@ -106,6 +112,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn semantics_at(
         files: &Arc<dyn ObjectStore>,
         steps: &Path,
@@ -120,6 +127,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn manifests_at(
         files: &Arc<dyn ObjectStore>,
         steps: &Path,

@@ -9,6 +9,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_core::storage::is_system_path;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::state::JobState;
 
@@ -42,6 +43,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if the record is malformed or has a newer format.
+    #[boxed]
     pub async fn read(&self, name: &str) -> Result<JobRecord> {
         Ok(self.read_versioned(name).await?.0)
     }
@@ -95,6 +97,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// As [`update`](Self::update).
+    #[boxed]
     pub async fn save_status(&self, job: &Job) -> Result<()> {
         self.update(&job.name, |record| _ = record.jobs.insert(job.id.clone(), job.clone())).await
     }
@@ -104,6 +107,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// As [`update`](Self::update).
+    #[boxed]
     pub async fn stop(&self, name: &str, id: Option<&str>) -> Result<()> {
         self.update(name, |record| {
             let submission = record.submission.as_mut();
@@ -118,6 +122,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn names(&self) -> Result<BTreeSet<String>> {
         let files = self.files.list(Some(&Path::from("jobs"))).try_collect::<Vec<_>>().await;
         let files = files.map_err(|error| Error::storage("list jobs", error))?;
@@ -132,6 +137,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn past_jobs(&self) -> Result<Vec<Job>> {
         let mut jobs = Vec::new();
         for name in self.names().await? {
@@ -158,6 +164,7 @@ impl JobRecords {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove(&self, name: &str) -> Result<usize> {
         // In this order, an interrupted removal cannot resume a script without its checkpoints.
         let old_files = self.delete(name, migration::is_old_file).await?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use object_store::ObjectStore;
+use rainstorm_macros::boxed;
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::MemberStatus;
@@ -55,6 +56,7 @@ impl Sources {
 
     /// Starts the search on all nodes in parallel, and reads the archive for lines that no node
     /// has.
+    #[boxed]
     pub async fn begin(&self, members: &[MemberStatus]) -> StartedSearch {
         let wanted = members.iter().filter(|member| self.wants(&member.name));
         let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| member.is_gone());
@@ -92,6 +94,7 @@ impl Sources {
     ///
     /// # Errors
     /// If the archive cannot be read.
+    #[boxed]
     pub async fn offline(&self, uuid: Uuid, log: OfflineLog) -> Result<Vec<Source>, String> {
         let answered = BTreeMap::from([(uuid, log.begin)]);
         let mut sources = match &self.files {
@@ -106,6 +109,7 @@ impl Sources {
 
     /// Resumes a node's lines at `from`: from the node, which may have restarted, or from the
     /// archive if it is gone.
+    #[boxed]
     pub async fn resume(&self, member: &MemberStatus, from: u64) -> Option<Source> {
         let request = SearchRequest { last: None, from: Some(from), ..self.request.clone() };
         if !member.is_gone() {

@@ -12,6 +12,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::{Path, PathPart};
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::disk::write_atomically;
+use rainstorm_macros::boxed;
 use uuid::Uuid;
 
 use super::journal::{Config, Journal, SEGMENT_AGE_MAX};
@@ -116,6 +117,7 @@ impl Archiver {
     ///
     /// # Errors
     /// If a segment cannot be read or written. The next call resumes.
+    #[boxed]
     pub async fn upload(&mut self) -> object_store::Result<()> {
         for (first, path) in self.journal.complete_from(self.complete) {
             match tokio::fs::read(&path).await {
@@ -173,6 +175,7 @@ impl Archiver {
     ///
     /// # Errors
     /// If files cannot be listed or deleted.
+    #[boxed]
     pub async fn remove_old(&self, config: Config, now_us: i64) -> object_store::Result<()> {
         let oldest = now_us.saturating_sub(config.kept_time.as_micros() as i64);
         let mut bytes = 0;

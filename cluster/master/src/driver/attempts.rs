@@ -8,6 +8,7 @@ use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::codec::{self, decode_graph, encode_graph};
 use rainstorm_jobs::{CheckpointStore, Head, json};
+use rainstorm_macros::boxed;
 use rainstorm_proto::monitor::SourceCounts;
 use rainstorm_runtime::state::Counts;
 use serde::{Deserialize, Serialize};
@@ -105,6 +106,7 @@ impl LastAttempt {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if an object is damaged.
+    #[boxed]
     pub async fn read(
         node: &Context,
         store: &CheckpointStore,

@@ -10,6 +10,7 @@ use rainstorm_core::connector::{HeldLease, LeaseStore, PositionStore, SplitState
 use rainstorm_core::graph::{JobGraph, Stage};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_jobs::{JobState, OperatorKey, Prepared};
+use rainstorm_macros::boxed;
 use rainstorm_runtime::batch_query::source_of;
 
 use super::JobRunner;
@@ -77,6 +78,7 @@ impl JobRunner {
     ///
     /// # Errors
     /// `Storage`. If only the other system fails, the release is repeated later.
+    #[boxed]
     pub async fn release_leases(&self, script: &str) -> Result<()> {
         PositionStore::open(&self.connectors)?.remove(|it| it.script == script).await?;
         LeaseStore::open(&self.connectors)?.remove(script).await

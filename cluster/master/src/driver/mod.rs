@@ -45,6 +45,7 @@ use rainstorm_core::{ErrorKind, Result};
 use rainstorm_jobs::{
     CheckpointStore, Effect, Failure, HeldHead, JobConfig, JobManager, JobState, Message, WorkerId,
 };
+use rainstorm_macros::boxed;
 use rainstorm_proto::client;
 use rainstorm_timeline::Opener;
 use tokio::sync::mpsc;
@@ -159,6 +160,7 @@ impl JobRunner {
     }
 
     /// Drives a job until it ends or is left to the next leader.
+    #[boxed]
     pub async fn drive(
         self,
         job: Arc<Job>,

@@ -7,6 +7,7 @@ use rainstorm_core::graph::JobGraph;
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::{Epoch, JobId, Result};
 use rainstorm_jobs::{Manifest, OperatorKey};
+use rainstorm_macros::boxed;
 use rainstorm_runtime::batch_query::source_of;
 
 use super::JobRunner;
@@ -26,6 +27,7 @@ impl JobRunner {
     ///
     /// # Errors
     /// `Restore` if rows have been removed since; `Storage`.
+    #[boxed]
     pub async fn check_tables(
         &self,
         graph: &JobGraph,

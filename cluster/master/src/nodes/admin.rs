@@ -14,6 +14,7 @@ use rainstorm_base::format::{Format, NewerFormat};
 use rainstorm_base::time::{Clock, TimestampMs};
 use rainstorm_core::Result;
 use rainstorm_jobs::{Message, WorkerId, json};
+use rainstorm_macros::boxed;
 use rainstorm_membership::boot_of;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::state::AdminState;
@@ -127,6 +128,7 @@ impl Admin {
 
     /// Moves a worker's jobs to other workers, and places no new tasks on it. Returns the ids of
     /// the jobs that are still on it after the timeout.
+    #[boxed]
     pub async fn drain(&self, worker: &WorkerId) -> Vec<String> {
         self.workers.leaves(worker);
         for job in self.jobs.on(worker) {
@@ -144,6 +146,7 @@ impl Admin {
     }
 
     /// Suspends failover for a node, and places no new tasks on it, for `duration`.
+    #[boxed]
     pub async fn maintain(&self, node: WorkerId, duration: Duration) {
         self.workers.maintain(node, self.node.clock.instant() + duration);
         self.save().await;

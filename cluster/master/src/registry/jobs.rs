@@ -10,6 +10,7 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::{Error, JobId, Result};
 use rainstorm_jobs::{JobState, Message, WorkerId};
+use rainstorm_macros::boxed;
 use rainstorm_proto::client;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -325,6 +326,7 @@ impl Jobs {
     }
 
     /// Stops all jobs until the next leader resumes them, and waits until they have stopped.
+    #[boxed]
     pub async fn suspend_all(&self) {
         self.stepping_down.store(true, Ordering::Relaxed);
         self.cancel_all();

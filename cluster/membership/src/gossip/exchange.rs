@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::time::ClockRef;
+use rainstorm_macros::boxed;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::refusals;
@@ -39,6 +40,7 @@ pub struct Contact {
 ///
 /// # Errors
 /// The address of a node that rejects this one, and its reason.
+#[boxed]
 pub async fn find_cluster(
     addresses: &[String],
     cluster_id: Option<Uuid>,

@@ -15,6 +15,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_macros::boxed;
 use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::refusals::Refusals;
@@ -135,6 +136,7 @@ impl Gossip {
     ///
     /// # Errors
     /// The reason why that node rejects this one.
+    #[boxed]
     pub async fn join(self: &Arc<Self>, address: &str, seeds: &[String]) -> Result<(), String> {
         let mut warned = false;
         loop {
@@ -175,6 +177,7 @@ impl Gossip {
     ///
     /// # Errors
     /// `FAILED_PRECONDITION` if it rejects this node. Other errors may be transient.
+    #[boxed]
     pub async fn meet_seed(self: &Arc<Self>, address: &str) -> Result<Uuid, Status> {
         let (_, updates) =
             exchange(address, Some(self.cluster_id), Vec::new(), &self.caller).await?;
@@ -193,6 +196,7 @@ impl Gossip {
     }
 
     /// Receives packets and handles timeouts until the future is dropped.
+    #[boxed]
     pub async fn run(self: Arc<Self>) {
         let mut datagram = [0; PACKET_BYTES_MAX + 1];
         loop {

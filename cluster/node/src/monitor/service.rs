@@ -2,6 +2,7 @@
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use rainstorm_jobs::codec::encode_streams;
+use rainstorm_macros::boxed;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::monitor::monitor_server::{self, MonitorServer};
 use rainstorm_proto::monitor::{TableReply, TableRequest};
@@ -73,6 +74,7 @@ impl Monitor {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl monitor_server::Monitor for Monitor {
     type TableStream = BoxStream<'static, Result<TableReply, Status>>;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use rainstorm_base::data_directory::DataDirectory;
 use rainstorm_core::Error;
+use rainstorm_macros::boxed;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_proto::membership::bootstrap_client::BootstrapClient;
 use rainstorm_proto::membership::bootstrap_server::{Bootstrap, BootstrapServer};
@@ -37,6 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// If the data directory or the address is in use, or the masters were started differently.
+#[boxed]
 pub async fn bootstrap(config: &Config, access: &ClientAccess) -> Result<(), StartError> {
     formats::check(&config.data)?;
     let mut data = DataDirectory::open(&config.data)?;
@@ -58,6 +60,7 @@ pub async fn bootstrap(config: &Config, access: &ClientAccess) -> Result<(), Sta
 
 struct Candidate(CandidateReply);
 
+#[boxed]
 #[tonic::async_trait]
 impl Bootstrap for Candidate {
     async fn describe(

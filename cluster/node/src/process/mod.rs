@@ -25,6 +25,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_core::Error;
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_http::{HttpConfig, HttpServer};
+use rainstorm_macros::boxed;
 use rainstorm_membership::{Contact, Gossip, GossipThread, MembershipRef, find_cluster};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
@@ -90,6 +91,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`StartError`].
+    #[boxed]
     pub async fn start(config: Config) -> Result<Self, StartError> {
         Self::start_with(config, ClientAccess::default()).await
     }
@@ -98,6 +100,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`StartError`].
+    #[boxed]
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
         let dialect = access.dialects().of_postgres_port();
         let postgres = bind_public(access.postgres, &access).await?;
@@ -298,6 +301,7 @@ impl Node {
 
     /// Moves this node's tasks to other workers, each job at a checkpoint taken for the move.
     /// Returns when that is done or has timed out.
+    #[boxed]
     pub async fn drain(&self) {
         if let Some(worker) = &self.worker {
             worker.drain().await;
@@ -305,6 +309,7 @@ impl Node {
     }
 
     /// Copies the chunks that only this node has to other nodes, within a time limit.
+    #[boxed]
     pub async fn hand_over_files(&self) {
         let handed_over = self.chunks.hand_over();
         if let Ok(chunks) = tokio::time::timeout(HAND_OVER_TIMEOUT, handed_over).await {
@@ -316,6 +321,7 @@ impl Node {
 
     /// Stops the jobs that this node leads, leaves the cluster, stops its tasks and releases the
     /// data directory.
+    #[boxed]
     pub async fn stop(self) {
         drop((self.seed_task, self.public));
         if let Some(master_role) = self.master_role {

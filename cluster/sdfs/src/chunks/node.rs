@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rainstorm_base::disk::Space;
+use rainstorm_macros::boxed;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -144,6 +145,7 @@ impl Chunks {
     ///
     /// # Errors
     /// `Io`.
+    #[boxed]
     pub async fn usage(&self) -> Result<(usize, u64, Space)> {
         let space = self.local().blocking(ChunkStore::space).await?;
         let held = self.store().held();
@@ -154,6 +156,7 @@ impl Chunks {
     ///
     /// # Errors
     /// `Failed`, `Io`.
+    #[boxed]
     pub async fn check_writable(&self) -> Result<()> {
         if self.store().has_failed() {
             self.local().blocking(ChunkStore::probe).await
@@ -178,6 +181,7 @@ impl Chunks {
     ///
     /// # Errors
     /// `Corrupt` if no node has an intact replica, or `Remote` if an unreachable node may have one.
+    #[boxed]
     pub async fn get(&self, id: ChunkId) -> Result<Bytes> {
         self.replicas().cached(id, Box::pin(self.fetch(id))).await
     }

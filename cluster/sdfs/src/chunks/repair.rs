@@ -11,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::{TryFutureExt as _, join_all};
 use futures::stream::{self, StreamExt as _};
+use rainstorm_macros::boxed;
 use rainstorm_net::route::Route;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
@@ -61,6 +62,7 @@ impl Chunks {
     ///
     /// # Errors
     /// `Io`.
+    #[boxed]
     pub async fn start(config: Config, leader: Route) -> Result<(Self, AbortOnDropHandle<()>)> {
         let chunks = Threads::current().blocking(move || Self::open(&config)).await?;
         chunks.request_repair();
@@ -225,6 +227,7 @@ impl Chunks {
 
     /// Before this node shuts down, ensures that two other nodes, or all if there are fewer, have
     /// each of its chunks. Returns the number of chunks copied.
+    #[boxed]
     pub async fn hand_over(&self) -> usize {
         let mut given = 0;
         for some in self.list().chunks(CONFIRMED_MAX) {

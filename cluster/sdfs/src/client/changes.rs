@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_proto::files as proto;
 use tonic::Streaming;
 
@@ -22,6 +23,7 @@ impl RemoteStore {
     /// # Errors
     /// `Generic` if the data is too long, the disk is full or no master answers. In the last case
     /// the append may have been applied, or may still be.
+    #[boxed]
     pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         let (request_id, issued_after) = (request_id(), self.issued_after().await?);
         let request =
@@ -37,6 +39,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// `Generic` if no master answers.
+    #[boxed]
     pub async fn last_index(&self) -> Result<u64> {
         let reply = self
             .ask(|mut client| async move { client.last_index(proto::LastIndexRequest {}).await });

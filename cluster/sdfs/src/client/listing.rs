@@ -5,6 +5,7 @@ use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{Error, ListResult, ObjectMeta, Result};
+use rainstorm_macros::boxed;
 use rainstorm_proto::files as proto;
 
 use super::remote::RemoteStore;
@@ -21,6 +22,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// `Generic` if no master answers.
+    #[boxed]
     pub async fn list_at_index(&self, directory: &Path) -> Result<(Vec<FileInfo>, u64)> {
         let (mut files, mut index) = (Vec::new(), 0);
         let mut pages = self.pages(directory.as_ref(), "", false);

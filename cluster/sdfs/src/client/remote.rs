@@ -16,6 +16,7 @@ use object_store::{
 use rainstorm_base::disk::VerifiedByReader;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, Instant, SystemClock};
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::Caller;
 use rainstorm_net::key::ClusterKey;
@@ -155,6 +156,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// `NotFound`, or `Generic` if the node cannot be reached.
+    #[boxed]
     pub async fn info(&self, path: &Path) -> Result<FileInfo> {
         let request = proto::HeadRequest { path: path.to_string() };
         let info = self.ask(|mut client| {

@@ -14,6 +14,7 @@ use object_store::{
     PutResult, RenameOptions, RenameTargetMode, Result, UploadPart,
 };
 use rainstorm_base::disk::VerifiedByReader;
+use rainstorm_macros::boxed;
 
 use super::attributes;
 use crate::config::FileInfo;
@@ -49,6 +50,7 @@ impl SdfsStore {
     ///
     /// # Errors
     /// `Generic` if the data is too long, the disk is full or this master is not the leader.
+    #[boxed]
     pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         check_path(path)?;
         Ok(self.fs.append(path.as_ref(), data, RequestId::unique()).await?)

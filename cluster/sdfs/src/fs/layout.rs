@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rainstorm_macros::boxed;
 use uuid::Uuid;
 
 use super::Sdfs;
@@ -16,6 +17,7 @@ const REPLICAS: usize = 3;
 impl Sdfs {
     /// Commits a new ring layout if the membership calls for one. The leader calls this about twice
     /// a second, with the same tracker.
+    #[boxed]
     pub async fn reconcile_layout(
         &self,
         liveness: &mut LivenessTracker,
@@ -44,6 +46,7 @@ impl Sdfs {
     ///
     /// # Errors
     /// `Invalid` if there already is a layout.
+    #[boxed]
     pub async fn initialize_layout(&self) -> Result<()> {
         let node = Node { state: State::Active, disk: Disk { zone: "".into(), weight: 1 } };
         self.commit_layout(RingLayout {

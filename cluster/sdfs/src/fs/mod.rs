@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
+use rainstorm_macros::boxed;
 use rainstorm_raft::Term;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -67,6 +68,7 @@ impl Sdfs {
     ///
     /// # Errors
     /// `Corrupt` if the log or a snapshot is damaged, `Version`, `Io`.
+    #[boxed]
     pub async fn open(config: Config) -> Result<Self> {
         let files = config.clone();
         let stored = Threads::current().blocking(move || StoredLog::open_or_found(&files)).await?;
@@ -77,6 +79,7 @@ impl Sdfs {
     ///
     /// # Errors
     /// `Failed` if the log cannot be written, `Io`.
+    #[boxed]
     pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
         let fs = Threads::current().blocking(open).await?;
@@ -246,6 +249,7 @@ impl Sdfs {
     ///
     /// # Errors
     /// `NotLeading` if there is no leader, `Io`.
+    #[boxed]
     pub async fn collect_chunks(&self) -> Result<usize> {
         self.chunks().repair(self).await
     }

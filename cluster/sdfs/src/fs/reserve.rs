@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use rainstorm_base::disk::Space;
+use rainstorm_macros::boxed;
 use rainstorm_proto::chunks::DescribeRequest;
 use rainstorm_proto::chunks::chunks_client::ChunksClient;
 use uuid::Uuid;
@@ -56,12 +57,14 @@ impl Sdfs {
 
     /// Returns whether the disk of any node that answers is full.
     #[doc(hidden)]
+    #[boxed]
     pub async fn has_full_disk(&self) -> bool {
         self.lacks_room_for(0).await
     }
 
     /// Returns whether the disk of any node that answers would be full with this many more bytes.
     #[doc(hidden)]
+    #[boxed]
     pub async fn lacks_room_for(&self, bytes: u64) -> bool {
         let would_be_full = |space: Space| {
             is_full(Space { available_bytes: space.available_bytes.saturating_sub(bytes), ..space })

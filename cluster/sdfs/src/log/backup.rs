@@ -14,6 +14,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use rainstorm_base::disk::{DiskFile, DiskRef, RealDisk, directory_of};
 use rainstorm_base::format::Format;
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::files as proto;
 use rainstorm_proto::masters::masters_client::MastersClient;
@@ -54,6 +55,7 @@ impl Backup {
     ///
     /// # Errors
     /// `Remote`.
+    #[boxed]
     pub async fn take(master: MastersClient<Connection>, cluster_id: Uuid) -> Result<Self> {
         Ok(Self::new(cluster_id, fetch_snapshot(master).await?, BTreeSet::new()))
     }

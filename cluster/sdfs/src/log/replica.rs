@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 
 use futures::future::BoxFuture;
 use rainstorm_base::time::ClockRef;
+use rainstorm_macros::boxed;
 use rainstorm_raft::{Index, Message, Term};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -198,11 +199,13 @@ impl Replica {
         self.ask(Input::Image).await
     }
 
+    #[boxed]
     pub async fn progress(&self) -> Result<Progress> {
         self.ask(Input::Progress).await
     }
 
     /// On the leader, takes one step towards making the `present` masters the voters.
+    #[boxed]
     pub async fn reconcile_voters(&self, present: BTreeSet<Uuid>) {
         if let Some(input) = &self.input {
             // A later call retries.
@@ -229,6 +232,7 @@ impl Replica {
     }
 
     /// Transfers leadership to another voter, if there is one.
+    #[boxed]
     pub async fn hand_over(&self) {
         if let Some(input) = &self.input {
             // Callers observe the result through `lead`.
@@ -237,6 +241,7 @@ impl Replica {
     }
 
     /// Stops the Raft thread, and waits for a snapshot that is being written.
+    #[boxed]
     pub async fn stop(&self) {
         if let Some(input) = &self.input
             && input.send(Input::Stop).await.is_ok()

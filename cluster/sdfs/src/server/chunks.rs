@@ -1,5 +1,6 @@
 //! The gRPC service for a node's chunks.
 
+use rainstorm_macros::boxed;
 use rainstorm_proto::chunks as proto;
 use rainstorm_proto::chunks::chunks_server;
 use tonic::{Request, Response, Status};
@@ -14,6 +15,7 @@ use crate::chunks::wire::{host_to_wire, message_from_wire};
 #[derive(Debug, Clone)]
 pub struct ChunksServer(pub Chunks);
 
+#[boxed]
 #[tonic::async_trait]
 impl chunks_server::Chunks for ChunksServer {
     async fn put(

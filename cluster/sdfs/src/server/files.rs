@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use object_store::ObjectStore;
 use object_store::path::Path;
+use rainstorm_macros::boxed;
 use rainstorm_proto::files::files_server::Files;
 use rainstorm_proto::{chunks, files as proto};
 use tonic::{Request, Response, Status, Streaming};
@@ -52,6 +53,7 @@ impl FilesServer {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl Files for FilesServer {
     type PutStream = Replies<proto::PutReply>;

@@ -4,6 +4,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures::stream::{self, Stream, StreamExt as _};
+use rainstorm_macros::boxed;
 use rainstorm_proto::masters::masters_server::Masters;
 use rainstorm_proto::{chunks, files, masters as proto};
 use rainstorm_raft::wire;
@@ -20,6 +21,7 @@ use crate::fs::Sdfs;
 #[derive(Debug, Clone)]
 pub struct MastersServer(pub Sdfs);
 
+#[boxed]
 #[tonic::async_trait]
 impl Masters for MastersServer {
     async fn follow(

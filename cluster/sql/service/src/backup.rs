@@ -18,6 +18,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::record::{DesiredState, JobRecord, JobRecords};
 use rainstorm_jobs::{JobState, location};
+use rainstorm_macros::boxed;
 use rainstorm_planner::Planner;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::settings::TimelineUse;
@@ -64,6 +65,7 @@ impl Outside {
     ///
     /// # Errors
     /// `Storage` if the jobs or the leases cannot be listed.
+    #[boxed]
     pub async fn of(files: Arc<dyn ObjectStore>) -> Result<Self> {
         let clock: ClockRef = Arc::new(SystemClock);
         let planner = Planner::new(&clock);
@@ -114,6 +116,7 @@ impl Outside {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn detach(&self, resumes: bool) -> Result<Vec<String>> {
         let mut notes = Vec::new();
         for (name, job) in &self.unaware_sinks {

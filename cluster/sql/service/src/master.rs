@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_core::Error;
+use rainstorm_macros::boxed;
 use rainstorm_master::context::Context;
 use rainstorm_master::coordinator::Coordinator;
 use rainstorm_proto::membership::MemberStatus;
@@ -54,6 +55,7 @@ impl Master {
     ///
     /// # Errors
     /// If the records of earlier masters cannot be read.
+    #[boxed]
     pub async fn open(node: Context, term: u64) -> Result<Self, Error> {
         Self::open_with_limits(node, term, QueryLimits::default()).await
     }
@@ -63,6 +65,7 @@ impl Master {
     /// # Errors
     /// If the records of earlier masters cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn open_with_limits(
         node: Context,
         term: u64,
@@ -145,6 +148,7 @@ impl Master {
     ///
     /// # Errors
     /// If the catalog cannot be read.
+    #[boxed]
     pub async fn materialized_views(&self) -> Result<Vec<ViewStatus>, Error> {
         self.scripts.pipelines.view_statuses().await
     }
@@ -154,6 +158,7 @@ impl Master {
     /// # Errors
     /// If the catalog or the files of an index cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn view_indexes(&self) -> Result<Vec<ViewIndex>, Error> {
         let timeline = self.coordinator.runner.timeline().open().await?;
         self.scripts.pipelines.view_indexes(&timeline).await
@@ -164,6 +169,7 @@ impl Master {
     /// # Errors
     /// If the catalog cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn sinks(&self) -> Result<Vec<ViewStatus>, Error> {
         self.scripts.pipelines.sink_statuses().await
     }
@@ -173,6 +179,7 @@ impl Master {
     /// # Errors
     /// If the catalog cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn sources(&self) -> Result<Vec<SourceHealth>, Error> {
         self.scripts.pipelines.source_health().await
     }
@@ -182,6 +189,7 @@ impl Master {
     /// # Errors
     /// If the catalog cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn pipelines(&self) -> Result<Vec<PipelineReport>, Error> {
         self.scripts.pipelines.reports().await
     }
@@ -191,6 +199,7 @@ impl Master {
     /// # Errors
     /// If the catalog cannot be read.
     #[doc(hidden)]
+    #[boxed]
     pub async fn verifications(
         &self,
     ) -> Result<Vec<(String, &'static str, rainstorm_pipelines::status::Verification)>, Error> {
@@ -216,6 +225,7 @@ impl Master {
 
     /// Stops all jobs and waits until they have stopped. The next leader resumes the submitted
     /// scripts.
+    #[boxed]
     pub async fn cancel_jobs(&self) {
         self.is_leader.cancel();
         self.coordinator.jobs.suspend_all().await;

@@ -17,6 +17,7 @@ use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::adapt;
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, PartWriter, RowSource as _, Snapshot};
 
 use super::{Probe, TINY_ROWS, are_tiny, run};
@@ -37,6 +38,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn rows_with_keys(
         self: &Arc<Self>,
         snapshot: &Snapshot,
@@ -52,6 +54,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn rows_with_values(
         self: &Arc<Self>,
         snapshot: &Snapshot,
@@ -104,6 +107,7 @@ impl Timeline {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn resolve_upserts(
         self: &Arc<Self>,
         snapshot: &Snapshot,

@@ -26,6 +26,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Definition;
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Snapshot};
 
 pub use self::overlay::with_uncommitted;
@@ -52,6 +53,7 @@ enum Loading {
 impl Timeline {
     /// Returns all rows of a snapshot, if the relation is cached. They begin with the columns of
     /// `relation`, the reader's definition.
+    #[boxed]
     pub async fn cached_rows(
         self: &Arc<Self>,
         snapshot: &Snapshot,

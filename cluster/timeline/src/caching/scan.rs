@@ -12,6 +12,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{RowSource, Snapshot};
 use tokio::sync::OnceCell;
 
@@ -106,6 +107,7 @@ impl Scan {
     }
 }
 
+#[boxed]
 #[async_trait]
 impl Source for Scan {
     fn bounded(&self) -> bool {
@@ -164,6 +166,7 @@ struct Reader {
     spec: Arc<SourceSpec>,
 }
 
+#[boxed]
 #[async_trait]
 impl SplitReader for Reader {
     async fn read(&mut self) -> Result<Read> {

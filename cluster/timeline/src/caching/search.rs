@@ -8,6 +8,7 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::Snapshot;
 use rainstorm_relation::index::{IndexReader, KeyRange};
 
@@ -71,6 +72,7 @@ impl Found {
     ///
     /// # Errors
     /// `Storage`. The relation can still be scanned.
+    #[boxed]
     pub async fn next(&mut self, wanted: usize) -> Result<Option<RecordBatch>> {
         match &mut self.origin {
             Origin::Runs(reader) => {
@@ -96,6 +98,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If the index cannot be read now. The snapshot can still be scanned.
+    #[boxed]
     pub async fn find_values(
         self: &Arc<Self>,
         snapshot: &Snapshot,
@@ -123,6 +126,7 @@ impl Timeline {
     ///
     /// # Errors
     /// As [`find_values`](Self::find_values).
+    #[boxed]
     pub async fn find_ranges(
         &self,
         snapshot: &Snapshot,

@@ -8,6 +8,7 @@ mod tests;
 use std::sync::Arc;
 
 use rainstorm_core::{JobId, Result};
+use rainstorm_macros::boxed;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::link::Duplex;
 use rainstorm_proto::monitor::TaskMeasures;
@@ -75,6 +76,7 @@ impl Worker {
     }
 
     /// Stops all tasks, without snapshots, and returns when they have stopped.
+    #[boxed]
     pub async fn shut_down(&self) {
         for attempt in self.shared.end_all() {
             attempt.stop().await;

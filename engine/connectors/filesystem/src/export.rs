@@ -10,6 +10,7 @@ use rainstorm_core::connector::ConnectorContext;
 pub use rainstorm_core::connector::files::ExportSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, Encoder, Format};
+use rainstorm_macros::boxed;
 use rainstorm_table::commit::packs::FOLDER;
 use rainstorm_table::file_format::FileFormat;
 use rainstorm_table::options::Options;
@@ -52,6 +53,7 @@ impl Export {
     ///
     /// # Errors
     /// `Invalid` if the path is a pattern, a directory, system data or inside a table.
+    #[boxed]
     pub async fn create(spec: &ExportSpec, context: &ConnectorContext) -> Result<Self> {
         let ExportSpec { options: given, schema, .. } = spec;
         let (options, format) = parse(spec)?;
@@ -79,6 +81,7 @@ impl Export {
     ///
     /// # Errors
     /// `Compute` if a value cannot be written, `Storage`.
+    #[boxed]
     pub async fn write(&mut self, rows: &RecordBatch) -> Result<()> {
         let exact = CastOptions { safe: false, ..CastOptions::default() };
         let columns = rows.columns().iter().zip(self.schema.fields());
@@ -95,6 +98,7 @@ impl Export {
     ///
     /// # Errors
     /// `Storage` or `Io`.
+    #[boxed]
     pub async fn finish(self) -> Result<()> {
         let Self { encoder, mut upload, name, .. } = self;
         let put = upload.put(encoder.finish()?.into()).await;
@@ -103,6 +107,7 @@ impl Export {
     }
 
     /// Discards the parts that have been uploaded.
+    #[boxed]
     pub async fn abort(mut self) {
         if let Err(error) = self.upload.abort().await {
             tracing::warn!(file = self.name, %error, "cannot discard an unfinished file");

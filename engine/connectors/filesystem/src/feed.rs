@@ -7,6 +7,7 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::{
     ConnectorContext, Read, Source as _, Split, SplitReader, SplitState, TableOptions,
 };
+use rainstorm_macros::boxed;
 use rainstorm_table::commit::log::{CommitLog, Since};
 use rainstorm_table::options::Options;
 use rainstorm_table::table_root::TableRoot;
@@ -27,6 +28,7 @@ fn root_of(options: &Values, context: &ConnectorContext) -> Result<TableRoot> {
 ///
 /// # Errors
 /// `Invalid` or `Storage` if its files cannot be listed.
+#[boxed]
 pub async fn is_written_by_jobs(options: &Values, context: &ConnectorContext) -> Result<bool> {
     if is_read_once(options) {
         return Ok(false);
@@ -56,6 +58,7 @@ impl History {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if it cannot be read.
+    #[boxed]
     pub async fn read(options: &Values, context: &ConnectorContext) -> Result<Self> {
         let log = CommitLog::list(&root_of(options, context)?, Since::LastOverwrite).await?;
         let state = log.end().state();
@@ -145,6 +148,7 @@ impl Feed {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if the log cannot be read.
+    #[boxed]
     pub async fn advance(&mut self) -> Result<Option<u64>> {
         let next = self.log.end().next();
         self.log.refresh(&self.root, Since::Beginning).await?;
@@ -163,6 +167,7 @@ impl Feed {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if a file cannot be read.
+    #[boxed]
     pub async fn read(&mut self) -> Result<Option<RecordBatch>> {
         loop {
             if let Some(reader) = &mut self.reader

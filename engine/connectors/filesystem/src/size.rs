@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rainstorm_core::Result;
 use rainstorm_core::storage::Storage;
+use rainstorm_macros::boxed;
 use rainstorm_table::options::{Options, is_read_once};
 use rainstorm_table::table_root::TableRoot;
 
@@ -16,6 +17,7 @@ const JSON_VALUE_BYTES: u64 = 18;
 ///
 /// # Errors
 /// `Invalid` or `Storage` if its files cannot be listed.
+#[boxed]
 pub async fn estimated_rows(
     storage: &Storage,
     options: &BTreeMap<String, String>,

@@ -7,6 +7,7 @@ use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use rainstorm_base::format::Format;
+use rainstorm_macros::boxed;
 use serde_json::{Value, json};
 
 use super::{Connector, ConnectorContext, named};
@@ -57,6 +58,7 @@ impl HeldLease {
     ///
     /// # Errors
     /// Errors of the connector.
+    #[boxed]
     pub async fn retained_bytes(&self, context: &ConnectorContext) -> Result<Option<u64>> {
         let Some(mirroring) = named(&self.connector).and_then(<dyn Connector>::mirroring) else {
             return Ok(None);
@@ -91,6 +93,7 @@ impl LeaseStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn hold(&self, script: &str, job: &JobId, leases: &[(String, Lease)]) -> Result<()> {
         let held = |(connector, lease): &(String, Lease)| HeldLease {
             connector: connector.clone(),
@@ -107,6 +110,7 @@ impl LeaseStore {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn take_over(
         &self,
         script: &str,
@@ -141,6 +145,7 @@ impl LeaseStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove(&self, script: &str) -> Result<()> {
         self.remove_if(|holder| holder == script).await
     }
@@ -161,6 +166,7 @@ impl LeaseStore {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn held(&self) -> Result<Vec<HeldLease>> {
         Ok(self.read().await?.values().filter_map(HeldLease::of_file).collect())
     }
@@ -169,6 +175,7 @@ impl LeaseStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn sweep(&self) -> Result<()> {
         for (path, file) in self.read().await?.iter().filter(|(_, it)| it["script"].is_null()) {
             self.release(path, file).await?;
@@ -181,6 +188,7 @@ impl LeaseStore {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn names(&self) -> Result<Vec<String>> {
         let files = self.read().await?;
         Ok(files.values().filter_map(|file| file["name"].as_str().map(str::to_owned)).collect())
@@ -191,6 +199,7 @@ impl LeaseStore {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn forget_all(&self) -> Result<()> {
         for path in self.read().await?.keys() {
             self.store

@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
+use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -50,6 +51,7 @@ impl PositionStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn write(&self, positions: &JobPositions) -> Result<()> {
         let path = self.directory.clone().join(&*positions.script).join(&*positions.job);
         let written = if positions.offsets.is_empty() {
@@ -87,6 +89,7 @@ impl PositionStore {
     ///
     /// # Errors
     /// `Storage`, and `Invalid` if a file is damaged or newer, since it may need any row.
+    #[boxed]
     pub async fn read(&self) -> Result<Vec<JobPositions>> {
         let failed = |error| Error::storage("read the positions of jobs", error);
         let listed: Vec<_> =

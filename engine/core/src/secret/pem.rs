@@ -1,5 +1,7 @@
 //! Reads the options that hold certificates and keys.
 
+use rainstorm_macros::boxed;
+
 use super::reference::resolve;
 use crate::storage::Storage;
 use crate::{Error, Result};
@@ -8,6 +10,7 @@ use crate::{Error, Result};
 ///
 /// # Errors
 /// If a reference cannot be resolved, or the file cannot be read.
+#[boxed]
 pub async fn read_pem(key: &str, value: &str, storage: &Storage) -> Result<Vec<u8>> {
     match resolve(key, value, storage).await?.expose() {
         text if text.contains("-----BEGIN") => Ok(text.as_bytes().to_vec()),

@@ -7,6 +7,7 @@ use std::fmt::{self, Debug};
 use std::io;
 use std::sync::LazyLock;
 
+use rainstorm_macros::boxed;
 use regex::Regex;
 use tokio::io::AsyncReadExt;
 
@@ -68,6 +69,7 @@ pub fn without_references(value: &str) -> String {
 ///
 /// # Errors
 /// `Invalid` if a secret, a variable or a file does not exist, and `Storage`.
+#[boxed]
 pub async fn resolve(key: &str, value: &str, storage: &Storage) -> Result<Resolved> {
     let mut resolved = Resolved::default();
     let mut end = 0;

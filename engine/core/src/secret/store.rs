@@ -7,6 +7,7 @@ use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
+use rainstorm_macros::boxed;
 use serde_json::json;
 
 use super::SecretKeys;
@@ -39,6 +40,7 @@ impl SecretStore {
     ///
     /// # Errors
     /// `Storage`, and `Invalid` if its file is damaged, has a newer version or cannot be decrypted.
+    #[boxed]
     pub async fn get(&self, name: &str) -> Result<Option<String>> {
         Ok(self.read(name).await?.map(|(value, _)| value))
     }
@@ -83,6 +85,7 @@ impl SecretStore {
     /// # Errors
     /// `Storage`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn encrypt_all(&self) -> Result<Vec<Error>> {
         let mut unreadable = Vec::new();
         for name in self.names().await? {
@@ -103,6 +106,7 @@ impl SecretStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn put(&self, name: &str, value: &str, replace: bool) -> Result<bool> {
         self.write(name, value, if replace { PutMode::Overwrite } else { PutMode::Create }).await
     }
@@ -126,6 +130,7 @@ impl SecretStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove(&self, name: &str) -> Result<bool> {
         let path = self.path(name);
         // Deleting a missing file succeeds in some stores.
@@ -144,6 +149,7 @@ impl SecretStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn names(&self) -> Result<Vec<String>> {
         let files = self.store.list(Some(&self.directory));
         let names = files.map_ok(|file| file.location.filename().unwrap_or_default().to_owned());

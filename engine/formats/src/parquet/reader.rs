@@ -17,6 +17,7 @@ use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::tidy;
 use rainstorm_core::{Error, PARQUET_STORE, Result};
+use rainstorm_macros::boxed;
 
 use super::columns::{
     adapt_fields, are_same_times, as_read, cut_off_time, has_int96, int96_unit, wanted_leaves,
@@ -66,6 +67,7 @@ pub struct ParquetRows {
 impl ParquetFile {
     /// Opens a file to read the columns of `schema`, from the rows that match `predicate`. `name`
     /// is used in messages.
+    #[boxed]
     pub async fn open(
         store: Arc<dyn ObjectStore>,
         meta: ObjectMeta,
@@ -80,6 +82,7 @@ impl ParquetFile {
 
     /// Opens a file whose columns are [selected](Self::select) once its footer is known. A file that
     /// `is_filtered` gets its page index too.
+    #[boxed]
     pub async fn open_footer(
         mut file: ParquetBytes,
         name: &str,
@@ -103,6 +106,7 @@ impl ParquetFile {
     }
 
     /// Chooses the columns and the rows to read.
+    #[boxed]
     pub async fn select(self, schema: &SchemaRef, predicate: Option<Predicate>) -> Result<Self> {
         let Self { name, file, metadata, .. } = &self;
         let leaves = |wanted: &SchemaRef| {
@@ -140,6 +144,7 @@ impl ParquetFile {
     }
 
     /// Opens a file to read all the columns that it stores.
+    #[boxed]
     pub async fn open_whole(
         store: Arc<dyn ObjectStore>,
         meta: ObjectMeta,
@@ -302,6 +307,7 @@ impl ParquetRows {
     }
 
     /// Returns the next rows, or `None` at the end.
+    #[boxed]
     pub async fn read(&mut self) -> Result<Option<RecordBatch>> {
         let Some(rows) = self.rows.next().await else {
             self.places.end();

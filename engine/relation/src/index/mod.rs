@@ -32,6 +32,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::memory::ProcessBudget;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use self::block::Sorted;
 use self::build::Build;
@@ -115,6 +116,7 @@ impl Indexes {
     ///
     /// # Errors
     /// If a run is missing and cannot be built soon. The snapshot can still be scanned.
+    #[boxed]
     pub async fn read(
         self: &Arc<Self>,
         snapshot: &Snapshot,
@@ -168,6 +170,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`, `ProcessMemory`.
+    #[boxed]
     pub async fn build(self: &Arc<Self>, snapshot: &Snapshot, columns: &[usize]) -> Result<()> {
         let large = snapshot.files.list.iter().filter(|file| !self.is_small(file));
         let files = snapshot.files.with(large.cloned().collect());
@@ -179,6 +182,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn sweep(&self, snapshot: &Snapshot, indexes: Option<&[Vec<usize>]>) -> Result<()> {
         self.cache.drop_flushed();
         let relation = &snapshot.relation;
@@ -205,6 +209,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn stored_bytes(&self, relation: &Definition, columns: &[usize]) -> Result<u64> {
         let ending = format!("-{:032x}.run", Layout::new(relation, columns)?.name);
         let (store, directory) = self.directory_of(relation.url())?;
@@ -218,6 +223,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`; `Invalid` if the columns have no order.
+    #[boxed]
     pub async fn estimated_bytes(&self, snapshot: &Snapshot, columns: &[usize]) -> Result<u64> {
         let layout = Layout::new(&snapshot.relation, columns)?;
         let (sample, rows) = snapshot.sample(&layout.schema, &self.context).await?;
@@ -232,6 +238,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove(&self, url: &str) -> Result<()> {
         lock(&self.used).remove(url);
         self.delete(url, |_| false).await
@@ -241,6 +248,7 @@ impl Indexes {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn stored_relations(&self) -> Result<Vec<String>> {
         let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
         let listed = store.list_with_delimiter(Some(&directory)).await.map_err(sweep_failed)?;

@@ -8,6 +8,7 @@ use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use rainstorm_core::Result;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_macros::boxed;
 
 use super::key::{KeyRange, encode};
 use super::merge::Runs;
@@ -56,6 +57,7 @@ impl IndexReader {
     ///
     /// # Errors
     /// `Storage`, also if a run has been deleted. The relation's files can still be scanned.
+    #[boxed]
     pub async fn next(&mut self, wanted: usize) -> Result<Option<RecordBatch>> {
         if self.has_ended() {
             return Ok(None);

@@ -8,6 +8,7 @@ use futures::TryStreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
+use rainstorm_macros::boxed;
 
 use super::{Scan, ScanSpec};
 use crate::rows::columns::trimmed;
@@ -27,6 +28,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// `Storage`; `Invalid` if the columns do not fit.
+    #[boxed]
     pub async fn sample(
         &self,
         columns: &SchemaRef,

@@ -17,6 +17,7 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::maintenance::{BackgroundMaintenance as _, Outcome};
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_filesystem::source::file_source;
+use rainstorm_macros::boxed;
 use rainstorm_table::commit::log::{CommitLog, Since};
 use rainstorm_table::maintenance::Maintainer;
 use rainstorm_table::table_root::TableRoot;
@@ -63,6 +64,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if the log cannot be read.
+    #[boxed]
     pub async fn files(&self) -> Result<Files> {
         let root = self.root()?;
         let mut log = CommitLog::list(&root, Since::Beginning).await?;
@@ -85,6 +87,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Invalid` or `Storage` if the log cannot be read.
+    #[boxed]
     pub async fn files_before(&self, foreign: u64) -> Result<Option<Files>> {
         let (root, mut files) = (self.root()?, self.files().await?);
         for _ in 0..FOREIGN_COMMITS_MAX {
@@ -105,6 +108,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Storage`; the commit may have been made.
+    #[boxed]
     pub async fn store(&self, snapshot: &Snapshot) -> Result<()> {
         Box::pin(flush::flush(snapshot, &self.context)).await
     }
@@ -113,6 +117,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Storage`, also if a file is gone.
+    #[boxed]
     pub async fn difference(&self, before: &Snapshot, after: &Snapshot) -> Result<Difference> {
         Box::pin(difference::difference(before, after, &self.context)).await
     }
@@ -123,6 +128,7 @@ impl StoredTable {
     /// # Errors
     /// `Storage`; the commit may have been made.
     #[doc(hidden)]
+    #[boxed]
     pub async fn truncate(&self, until: Timestamp) -> Result<Outcome> {
         let maintainer = Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?;
         Box::pin(maintainer.truncate_until(until.0)).await
@@ -132,6 +138,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn maintain(&self) -> Result<()> {
         Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?.run().await
     }
@@ -140,6 +147,7 @@ impl StoredTable {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn sweep_changes(&self, kept: &BTreeSet<String>) -> Result<()> {
         let (root, now_ms) = (self.root()?, self.context.clock.now_ms());
         let mut files = root.list(&join(&root.path, FOLDER)?).await?;

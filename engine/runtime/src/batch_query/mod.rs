@@ -54,6 +54,7 @@ pub use rainstorm_core::graph::QueryTable;
 use rainstorm_core::graph::{BatchQuery, SourceSpec};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_functions::{is_current_time, with_current_time};
+use rainstorm_macros::boxed;
 use tokio_util::sync::CancellationToken;
 
 pub use self::join_sides::with_small_sides_held;
@@ -139,6 +140,7 @@ pub fn map_tables(
 ///
 /// # Errors
 /// Errors of DataFusion or a connector.
+#[boxed]
 pub async fn run(
     query: &BatchQuery,
     connectors: &ConnectorContext,
@@ -152,6 +154,7 @@ pub async fn run(
 ///
 /// # Errors
 /// As [`run`].
+#[boxed]
 pub async fn run_noting(
     query: &BatchQuery,
     connectors: &ConnectorContext,
@@ -180,6 +183,7 @@ async fn run_counting(
 ///
 /// # Errors
 /// As [`run`].
+#[boxed]
 pub async fn analyze(
     query: &BatchQuery,
     connectors: &ConnectorContext,

@@ -19,6 +19,7 @@ use arrow::datatypes::DataType;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::python::PythonFunction;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use tokio::sync::mpsc;
 
 use self::child::{Child, Frame, Purpose};
@@ -39,6 +40,7 @@ pub(crate) struct Calls {
 ///
 /// # Errors
 /// `Invalid`, with the reason.
+#[boxed]
 pub async fn check(function: &PythonFunction, context: &ConnectorContext) -> Result<()> {
     let (mut child, _requests) = Child::start(function, Purpose::Check, context).await?;
     child.next_frame().await.map(drop).map_err(|error| Error::Invalid(error.to_string()))

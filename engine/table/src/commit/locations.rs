@@ -21,6 +21,7 @@ use object_store::{
     CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use rainstorm_macros::boxed;
 
 use crate::table_root::TableRoot;
 
@@ -60,6 +61,7 @@ fn fallbacks(path: &Path) -> impl Iterator<Item = Path> {
 /// Finds a file under any of its names. Returns its metadata, with `path` as the location, and a
 /// root through which it can be read there even after it is renamed. The metadata has no etag if
 /// the file is under a hidden name, because some stores change the etag when they rename.
+#[boxed]
 pub async fn open(
     root: &TableRoot,
     path: &Path,

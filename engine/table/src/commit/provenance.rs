@@ -13,6 +13,7 @@ use object_store::ObjectStoreExt as _;
 use rainstorm_base::format::{Format, Unreadable};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::packs::FOLDER;
@@ -103,6 +104,7 @@ pub(super) fn name_of(file: &str) -> String {
 
 impl Provenance {
     /// Reads the provenance of a compacted file. Returns `None` if the file has been deleted.
+    #[boxed]
     pub async fn read(root: &TableRoot, file: &str) -> Result<Option<Self>> {
         let path = join(&root.path, &name_of(file))?;
         let Some(bytes) = root.get(&path).await? else { return Ok(None) };
@@ -125,6 +127,7 @@ impl Provenance {
         !self.runs.is_empty() && self.runs.iter().try_fold(self.header, follows).is_some()
     }
 
+    #[boxed]
     pub async fn write(&self, root: &TableRoot, file: &str) -> Result<()> {
         let path = join(&root.path, &name_of(file))?;
         let action = || format!("write '{}'", root.display(&path));

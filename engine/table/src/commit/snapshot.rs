@@ -6,6 +6,7 @@ use std::time::Duration;
 use object_store::ObjectStoreExt as _;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::log::{CommitLog, Entry, Since};
 use super::log_files::pack;
@@ -105,12 +106,14 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Reads the table's commit log.
+    #[boxed]
     pub async fn read(root: &TableRoot, format: FileFormat) -> Result<Self> {
         let log = CommitLog::list(root, Since::Beginning).await?;
         Ok(Self { root: root.clone(), format, log })
     }
 
     /// Advances to the newest commit.
+    #[boxed]
     pub async fn refresh(&mut self) -> Result<()> {
         self.log.refresh(&self.root, Since::Beginning).await
     }
@@ -134,6 +137,7 @@ impl Snapshot {
     }
 
     /// Creates the commit log, which adopts the files in the directory, unless there is one.
+    #[boxed]
     pub async fn begin(&mut self, now_ms: TimestampMs) -> Result<()> {
         self.log.begin(&self.root, now_ms).await
     }
@@ -163,6 +167,7 @@ impl Snapshot {
     }
 
     /// Returns the names of the table's files that do not exist.
+    #[boxed]
     pub async fn missing(&self) -> Result<Vec<String>> {
         let (listed, _) = self.root.list_with_system_data().await?;
         let mut missing = Vec::new();
@@ -181,6 +186,7 @@ impl Snapshot {
     ///
     /// Returns false if another commit has removed one of those files, or added one of the new
     /// ones. The rewritten files of the edit are then discarded, and the snapshot is up to date.
+    #[boxed]
     pub async fn publish(&mut self, edit: Edit, now_ms: TimestampMs) -> Result<bool> {
         let mut commit = Commit { time_ms: Some(now_ms), ..edit.0 };
         self.begin(now_ms).await?;
@@ -267,6 +273,7 @@ impl Snapshot {
 
     /// Finishes interrupted edits, and deletes the files whose grace period has ended and the
     /// leftovers of interrupted rewrites. Returns whether a later sweep will have more to delete.
+    #[boxed]
     pub async fn sweep(&mut self, grace: Duration, now_ms: TimestampMs) -> Result<bool> {
         retire::sweep(&self.root, &mut self.log, grace, now_ms).await
     }

@@ -15,6 +15,7 @@ use futures::{StreamExt, TryStreamExt};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{ErrorKind, Result};
 use rainstorm_formats::Format;
+use rainstorm_macros::boxed;
 
 use self::layout::Layout;
 use self::policy::Limits;
@@ -54,6 +55,7 @@ pub struct Compacted {
 ///
 /// # Errors
 /// `Invalid` if a file is missing or damaged, and `Storage`.
+#[boxed]
 pub async fn run(snapshot: &mut Snapshot, request: &Request<'_>) -> Result<Compacted> {
     let Request { policy, file_bytes, span, options, .. } = *request;
     let limits = Limits { policy, file_bytes, span };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rainstorm_core::connector::maintenance::{Maintenance, Outcome, PartitionSpec};
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::partitions::Partition;
 use super::{Maintainer, Modified, repair};
@@ -19,6 +20,7 @@ pub(super) const ATTEMPTS_MAX: usize = 100;
 
 impl Maintainer {
     /// Runs a statement.
+    #[boxed]
     pub async fn execute(&self, operation: &Maintenance) -> Result<Outcome> {
         let mut snapshot = Snapshot::read(&self.directory().await?, self.options.format).await?;
         let (snapshot, table) = (&mut snapshot, &self.spec.table);
@@ -54,6 +56,7 @@ impl Maintainer {
     }
 
     /// Runs a TRUNCATE whose commit also discards the timeline's changes up to a timestamp.
+    #[boxed]
     pub async fn truncate_until(mut self, timestamp: u64) -> Result<Outcome> {
         self.discarded_until = Some(timestamp);
         let mut snapshot = Snapshot::read(&self.directory().await?, self.options.format).await?;

@@ -8,6 +8,7 @@ use rainstorm_core::format::message::{Framing, MessageEncoder};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::avro::ContainerWriter;
 use rainstorm_formats::{Compression, Compressor, Encoder, MESSAGE_BYTES_MAX, encode_varint};
+use rainstorm_macros::boxed;
 
 use crate::file_format::FileFormat;
 use crate::options::Options;
@@ -64,6 +65,7 @@ impl PartEncoder {
     }
 
     /// Adds rows and returns the bytes of the file that are ready.
+    #[boxed]
     pub async fn encode(&mut self, batch: &Batch) -> Result<Vec<u8>> {
         match self {
             Self::Native(encoder) => encoder.encode(batch.rows()),

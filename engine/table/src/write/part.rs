@@ -13,6 +13,7 @@ use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::WidenedCopy;
+use rainstorm_macros::boxed;
 use tokio::io::AsyncWriteExt;
 
 use super::encoder::PartEncoder;
@@ -88,6 +89,7 @@ impl Part {
     }
 
     /// Encodes the deferred rows, followed by the given ones.
+    #[boxed]
     pub async fn write(&mut self, more: Option<Batch>, spool: &Spool) -> Result<()> {
         self.deferred_bytes = 0;
         let deferred = spool.get_rows(std::mem::take(&mut self.deferred)).await?;
@@ -122,12 +124,14 @@ impl Part {
     }
 
     /// Moves buffered content to the spool to free memory.
+    #[boxed]
     pub async fn spill(&mut self, spool: &mut Spool) -> Result<()> {
         self.content.push(self.encoder.flush()?);
         self.content.spill(spool).await
     }
 
     /// Finishes the file and makes it durable.
+    #[boxed]
     pub async fn close(mut self, spool: &Spool) -> Result<Staged> {
         self.write(None, spool).await?;
         let Self { staged, name, rows, encoder, mut content, .. } = self;

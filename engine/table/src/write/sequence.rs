@@ -15,6 +15,7 @@ use rainstorm_base::format::Format;
 use rainstorm_core::connector::Committable;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use serde_json::{Value, json};
 
 use crate::commit::packs::FOLDER;
@@ -51,6 +52,7 @@ pub struct Sequence {
 impl Sequence {
     /// Continues the sequence of a table. Returns `None` if its files have no such column, because
     /// other tools fail on a directory whose files differ in their columns.
+    #[boxed]
     pub async fn open(root: &TableRoot) -> Result<Option<Self>> {
         if let Some(last) = floor(root).await? {
             return Ok(Some(Self { last }));
@@ -91,6 +93,7 @@ impl Sequence {
 }
 
 /// Raises the floor of a table to the numbers in these committables, if they have any.
+#[boxed]
 pub async fn raise_floor(root: &TableRoot, committables: &[Committable]) -> Result<()> {
     let last = |it: &Committable| serde_json::from_str::<Value>(&it.0).ok()?.get(FIELD)?.as_i64();
     let Some(last) = committables.iter().filter_map(last).max() else { return Ok(()) };

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use rainstorm_core::batch::views;
 use rainstorm_core::sync::lock;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 /// An anonymous temporary file. It is created on first use and deleted when it is dropped.
 #[derive(Default)]
@@ -30,6 +31,7 @@ pub struct Extent {
 
 impl Spool {
     /// Appends content as one extent.
+    #[boxed]
     pub async fn put(&mut self, content: Vec<Bytes>) -> Result<Extent> {
         let start = self.end;
         let bytes = content.iter().map(Bytes::len).sum();
@@ -75,6 +77,7 @@ impl Spool {
     }
 
     /// Reads the content of extents.
+    #[boxed]
     pub async fn get(&self, extents: Vec<Extent>) -> Result<Vec<Bytes>> {
         if extents.is_empty() {
             return Ok(Vec::new());

@@ -17,6 +17,7 @@ use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_formats::{Compression, WidenedCopy};
+use rainstorm_macros::boxed;
 use serde_json::{Value, json};
 
 use super::encoder::PartEncoder;
@@ -170,6 +171,7 @@ impl TableWriter {
 
     /// Adds the rows of a Parquet file to an upsert table in Parquet without partitions, as insertions, and
     /// does not decode them. Returns false if the file has other columns than the table's rows.
+    #[boxed]
     pub async fn copy_insertions(&mut self, file: ObjectMeta) -> Result<bool> {
         let own = 1..self.schema.fields().len() - usize::from(self.sequence.is_some());
         let store = Arc::clone(&self.root.store);

@@ -25,6 +25,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::storage::s3::{self, Options, shown};
 use rainstorm_core::{Error, ErrorKind, Result};
+use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use self::access::is_in_cloud;
@@ -118,6 +119,7 @@ impl Locations {
     /// # Errors
     /// `Invalid` if the name has checkpoints elsewhere, or another cluster has taken it over;
     /// `Storage` if the directory cannot be written.
+    #[boxed]
     pub async fn choose(&self, name: &str, settings: &Options, start: Start) -> Result<Path> {
         if start == Start::Resumed {
             self.check_owned(name).await?;
@@ -147,6 +149,7 @@ impl Locations {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if a file is malformed or of a newer format.
+    #[boxed]
     pub async fn claim(&self, name: &str, steps: &Path) -> Result<()> {
         if !is_in_cloud(steps) {
             return Ok(());
@@ -172,6 +175,7 @@ impl Locations {
     ///
     /// # Errors
     /// `Restore` if it does not exist; `Storage`.
+    #[boxed]
     pub async fn connect(&self, savepoint: &str, settings: &Options) -> Result<()> {
         let path = Path::from(savepoint);
         // A running job may depend on the recorded settings, so they stay if they work.
@@ -222,6 +226,7 @@ fn location_of(name: &str) -> Path {
 /// # Errors
 /// `Storage`, or `Restore` if the location is malformed or of a newer format.
 #[doc(hidden)]
+#[boxed]
 pub async fn url_on_s3(files: &dyn ObjectStore, name: &str) -> Result<Option<String>> {
     Ok(Claim::read(files, &location_of(name)).await?.map(|claim| shown(&claim.steps())))
 }
@@ -232,6 +237,7 @@ pub async fn url_on_s3(files: &dyn ObjectStore, name: &str) -> Result<Option<Str
 /// # Errors
 /// As [`url_on_s3`].
 #[doc(hidden)]
+#[boxed]
 pub async fn disown(files: &dyn ObjectStore, name: &str) -> Result<()> {
     let Some(claim) = Claim::read(files, &location_of(name)).await? else { return Ok(()) };
     json::write(files, &location_of(name), &Claim { id: unique_id().to_string(), ..claim }).await

@@ -22,6 +22,7 @@ use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_core::{Attempt, Epoch, Error, Result};
+use rainstorm_macros::boxed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -80,6 +81,7 @@ impl CheckpointStore {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if it is malformed or of a newer format.
+    #[boxed]
     pub async fn head(&self) -> Result<Option<HeldHead>> {
         let path = self.head_path();
         let Some((head, version)) = json::read(&*self.store, &path, HEAD).await? else {
@@ -164,6 +166,7 @@ impl CheckpointStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn forget(&self, leader_epoch: u64) -> Result<()> {
         let Some(current) = self.head().await? else { return Ok(()) };
         if current.head.checkpoints.is_empty() {
@@ -196,6 +199,7 @@ impl CheckpointStore {
     /// `Invalid` if the job was taken over, or `Storage`. The checkpoint is then not committed,
     /// unless the outcome is still unknown after several attempts. Repeating the commit resolves
     /// that case, as does the next claim.
+    #[boxed]
     pub async fn commit(
         &self,
         current: &HeldHead,
@@ -243,6 +247,7 @@ impl CheckpointStore {
     ///
     /// # Errors
     /// As [`claim`](Self::claim).
+    #[boxed]
     pub async fn adopt(&self, seen: &Head, leader_epoch: u64) -> Result<Option<HeldHead>> {
         let is_the_same = |current: &HeldHead| {
             (current.head.generation, &current.head.attempt) == (seen.generation, &seen.attempt)
@@ -282,6 +287,7 @@ impl CheckpointStore {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove_savepoint(&self, file_name: &str) -> Result<bool> {
         let head = loop {
             let Some(current) = self.head().await? else { return Ok(false) };
@@ -342,6 +348,7 @@ impl CheckpointStore {
     ///
     /// # Errors
     /// `Storage`. The next call deletes the remaining files.
+    #[boxed]
     pub async fn collect_garbage(&self, head: &Head) -> Result<usize> {
         let mut reached: BTreeSet<_> =
             head.attempt.iter().map(|it| self.attempt_path(it)).collect();

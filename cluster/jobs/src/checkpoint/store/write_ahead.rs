@@ -2,6 +2,7 @@
 
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::{CheckpointStore, HeldHead, MANIFEST, with_checkpoint};
 use crate::checkpoint::manifest::Manifest;
@@ -58,6 +59,7 @@ impl CheckpointStore {
     /// # Errors
     /// As [`commit`](Self::commit).
     #[doc(hidden)]
+    #[boxed]
     pub async fn copy_in(
         &self,
         current: &HeldHead,
@@ -79,6 +81,7 @@ impl CheckpointStore {
     /// `Restore` if `head` is missing or a manifest is unreadable; otherwise as
     /// [`commit`](Self::commit).
     #[doc(hidden)]
+    #[boxed]
     pub async fn catch_up(&self, json: &str) -> Result<()> {
         let missing = || Error::restore("a view", format!("/{} is missing", self.head_path()));
         let (held, mut manifest) =

@@ -15,6 +15,7 @@ use rainstorm_base::time::{Instant, TimestampMs};
 use rainstorm_core::{Attempt, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_formats::notes::InputNotes;
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
+use rainstorm_macros::boxed;
 use rainstorm_proto::master::Progress;
 use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
@@ -269,6 +270,7 @@ impl Job {
     ///
     /// # Errors
     /// `Invalid` if the job takes no checkpoints, is waiting for a worker, or ends first.
+    #[boxed]
     pub async fn save(&self) -> Result<String> {
         let refused = |why: &str| Error::Invalid(format!("job {} {why}", self.id));
         if !self.durable {

@@ -10,6 +10,7 @@ use prost::Message as _;
 use rainstorm_core::ErrorKind;
 use rainstorm_core::storage::s3;
 use rainstorm_jobs::{CheckpointStore, WorkerId};
+use rainstorm_macros::boxed;
 use rainstorm_membership::{Member, Role};
 use rainstorm_planner::users::USER;
 use rainstorm_proto::client::client_server::Client as ClientService;
@@ -73,6 +74,7 @@ impl ClientApi {
     }
 }
 
+#[boxed]
 #[tonic::async_trait]
 impl ClientService for ClientApi {
     type ExecuteStream = Pin<Box<dyn Stream<Item = Result<ExecuteEvent, Status>> + Send>>;

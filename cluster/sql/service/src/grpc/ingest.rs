@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rainstorm_macros::boxed;
 use rainstorm_proto::session::ingest_server::Ingest as IngestService;
 use rainstorm_proto::session::{AppendReply, AppendRequest};
 use tonic::{Request, Response, Status};
@@ -11,6 +12,7 @@ use super::{Current, leader};
 /// Implements the `Ingest` service on the leader.
 pub struct IngestApi(pub(crate) Current);
 
+#[boxed]
 #[tonic::async_trait]
 impl IngestService for IngestApi {
     async fn append(

@@ -1,5 +1,6 @@
 //! The service through which clients save and restore their sessions.
 
+use rainstorm_macros::boxed;
 use rainstorm_planner::Planner;
 use rainstorm_proto::session as proto;
 use rainstorm_proto::session::sessions_server::Sessions as SessionsService;
@@ -15,6 +16,7 @@ use crate::session::state::SessionState;
 /// Serves the sessions of the leader.
 pub struct SessionApi(pub(crate) Current);
 
+#[boxed]
 #[tonic::async_trait]
 impl SessionsService for SessionApi {
     async fn open_session(

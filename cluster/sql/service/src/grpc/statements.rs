@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use rainstorm_macros::boxed;
 use rainstorm_planner::users::USER;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_server::Client as _;
@@ -18,6 +19,7 @@ use crate::events::{Stop, encode_schema};
 /// Describes and runs statements on the leader.
 pub struct StatementApi(pub(crate) Current);
 
+#[boxed]
 #[tonic::async_trait]
 impl Statements for StatementApi {
     type RunStream = RunEvents;

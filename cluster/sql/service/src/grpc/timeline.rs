@@ -12,6 +12,7 @@ use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::failure::describe_failure;
 use rainstorm_net::route::Route;
@@ -37,6 +38,7 @@ const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_m
 /// Implements the `Timeline` service on the leader.
 pub struct TimelineApi(pub(crate) Current);
 
+#[boxed]
 #[tonic::async_trait]
 impl TimelineService for TimelineApi {
     type AskStream = BoxStream<'static, Result<AskReply, Status>>;
@@ -100,6 +102,7 @@ struct RemoteTimeline {
     clock: ClockRef,
 }
 
+#[boxed]
 #[async_trait]
 impl TimelineClient for RemoteTimeline {
     async fn call(&self, request: Request) -> Result<Reply> {

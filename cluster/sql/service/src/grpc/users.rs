@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
+use rainstorm_macros::boxed;
 use rainstorm_proto::client::ExecuteEvent;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::session::users_server::Users as UsersService;
@@ -15,6 +16,7 @@ use crate::users::Users;
 /// Serves the logins of users on the leader.
 pub struct UserApi(pub(crate) Current);
 
+#[boxed]
 #[tonic::async_trait]
 impl UsersService for UserApi {
     async fn get_login(

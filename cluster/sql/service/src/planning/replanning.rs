@@ -8,6 +8,7 @@ use rainstorm_core::ErrorKind;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::{Failure, PlanChoices};
+use rainstorm_macros::boxed;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_planner::context::Session;
 use rainstorm_planner::steps::Step;
@@ -49,6 +50,7 @@ pub(crate) struct Replanner {
     pub(crate) number: usize,
 }
 
+#[boxed]
 #[async_trait]
 impl Replan for Replanner {
     async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {

@@ -1,6 +1,7 @@
 //! What a PostgreSQL connection keeps for its session, and exchanges with the leader in each statement.
 
 use rainstorm_base::sync::lock;
+use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_proto::client::{Finished, SettingChange};
 
@@ -42,6 +43,7 @@ impl Session {
 
     /// Releases its advisory locks.
     #[doc(hidden)]
+    #[boxed]
     pub async fn unlock_all(&mut self) -> Result<()> {
         if lock(&self.reported).advisory_locks.is_some() {
             for statement in StatementText::split("SELECT pg_advisory_unlock_all()")? {

@@ -1,6 +1,7 @@
 //! Begins and ends the implicit transaction of a session, which makes several statements atomic.
 
 use rainstorm_base::ids::unique_id;
+use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::{BoundText, parse_boolean};
 use rainstorm_planner::transaction::IMPLICIT_SETTING;
 
@@ -24,6 +25,7 @@ impl Session {
 
     /// Makes its later statements part of an implicit transaction, unless they already are.
     #[doc(hidden)]
+    #[boxed]
     pub async fn begin_implicit(&mut self) -> Result<()> {
         if self.implicit.is_none() {
             let id = unique_id().to_string();
@@ -37,12 +39,14 @@ impl Session {
 
     /// Commits its implicit transaction, if it has one.
     #[doc(hidden)]
+    #[boxed]
     pub async fn commit_implicit(&mut self) -> Result<()> {
         self.end_implicit(ImplicitControl::Commit).await
     }
 
     /// Rolls its implicit transaction back, if it has one, and waits until the locks are released.
     #[doc(hidden)]
+    #[boxed]
     pub async fn roll_back_implicit(&mut self) {
         // A leader that misses the call rolls back when the request that began the transaction is closed.
         drop(self.end_implicit(ImplicitControl::Rollback).await);

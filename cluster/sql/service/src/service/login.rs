@@ -1,5 +1,6 @@
 //! Asks the leader how a client logs in.
 
+use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_planner::users::Role;
 use rainstorm_proto::session::users_client::UsersClient;
@@ -13,6 +14,7 @@ use crate::sql_state;
 use crate::users::tokens::hash_of;
 
 /// Waits for a leader, and returns the login of a user.
+#[boxed]
 pub async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
     ask(leaders, GetLoginRequest { user: user.to_owned(), ..GetLoginRequest::default() }).await
 }
@@ -20,6 +22,7 @@ pub async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
 impl Session {
     /// Returns whether the session has only the privileges that were granted to its user.
     #[doc(hidden)]
+    #[boxed]
     pub async fn is_restricted(&self) -> Result<bool> {
         let Some(user) = &self.leaders.user else { return Ok(false) };
         Ok(Role::named(&login_of(&self.leaders, user.name()).await?.role) <= Some(Role::None))
@@ -27,6 +30,7 @@ impl Session {
 
     /// Fails if the user may no longer run a query. Its tables need not exist any more.
     #[doc(hidden)]
+    #[boxed]
     pub async fn check_privileges(
         &mut self,
         query: &StatementText,
@@ -40,6 +44,7 @@ impl Session {
 }
 
 /// Waits for a leader, and returns the login of the user who has a token.
+#[boxed]
 pub async fn login_of_token(leaders: &Leaders, token: &str) -> Result<Login> {
     let (user, token_hash) = (String::new(), hash_of(token));
     ask(leaders, GetLoginRequest { user, token_hash, accepts_restricted: true }).await

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_base::sync::lock;
+use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value};
 
 use super::error::{Result, StatementError};
@@ -14,6 +15,7 @@ use crate::script::repeat::Answer;
 
 impl Session {
     /// Like [`execute`](Self::execute), for a client that reads the result in the given way.
+    #[boxed]
     pub async fn execute_for(
         &mut self,
         reading: Reading,

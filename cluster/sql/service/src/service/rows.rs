@@ -14,6 +14,7 @@ use futures::stream::BoxStream;
 use rainstorm_base::sync::lock;
 use rainstorm_core::time::{Zone, take_shown_zone};
 use rainstorm_core::{Error, row_kinds};
+use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress, Rows, RowsStarted};
@@ -183,6 +184,7 @@ impl Execution {
     }
 
     /// Returns the next part of the answer, or `None` after the statement has finished.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Output>> {
         while self.ready.is_empty() && self.events.is_some() {
             self.receive().await?;

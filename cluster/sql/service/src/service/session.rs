@@ -11,6 +11,7 @@ use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_core::semantics::Dialect;
+use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
@@ -98,6 +99,7 @@ impl Session {
     }
 
     /// Returns whether the session has the rights of an admin now.
+    #[boxed]
     pub async fn is_admin(&self) -> Result<bool> {
         let Some(user) = &self.leaders.user else { return Ok(true) };
         Ok(Role::named(&login_of(&self.leaders, user.name()).await?.role) == Some(Role::Admin))
@@ -109,6 +111,7 @@ impl Session {
     }
 
     /// Changes a setting, or resets it if `value` is `None`.
+    #[boxed]
     pub async fn set(&mut self, key: &str, value: Option<&str>) -> Result<()> {
         if self.is_unsaved {
             self.leader().await?;
@@ -174,6 +177,7 @@ impl Session {
     }
 
     /// Returns the types of the parameters that their context determines, by their numbers.
+    #[boxed]
     pub async fn parameter_types(
         &mut self,
         statement: &StatementText,
@@ -195,6 +199,7 @@ impl Session {
     }
 
     /// Returns the columns that a statement would return, without running it.
+    #[boxed]
     pub async fn describe(
         &mut self,
         statement: &StatementText,
@@ -228,6 +233,7 @@ impl Session {
     }
 
     /// Starts a statement. An unbounded INSERT is submitted as a durable job, and returns its id.
+    #[boxed]
     pub async fn execute(
         &mut self,
         statement: &StatementText,
@@ -288,6 +294,7 @@ impl Session {
     }
 
     /// Submits a script with the session's rights, as `rainstorm submit` does.
+    #[boxed]
     pub async fn submit_script(&mut self, mut script: ExecuteRequest) -> Result<Execution> {
         let leader = self.leader().await?;
         let ExecuteRequest { base_directory, variables, .. } = self.request("");
@@ -303,6 +310,7 @@ impl Session {
     /// Starts a script of its own, which has the session's settings and temporary objects. Its job
     /// takes only the final checkpoint, so it commits once. It may read the file `staged` whatever
     /// its user's role is.
+    #[boxed]
     pub async fn write_atomically(
         &mut self,
         script: &str,

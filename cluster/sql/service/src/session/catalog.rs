@@ -18,6 +18,7 @@ use rainstorm_catalog::{Catalog, Change};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
+use rainstorm_macros::boxed;
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::{self as released, CatalogFiles, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
@@ -372,6 +373,7 @@ impl SharedCatalog {
 ///
 /// # Errors
 /// If it cannot be read.
+#[boxed]
 pub async fn read_catalog(
     files: Arc<dyn ObjectStore>,
     planner: Planner,

@@ -16,6 +16,7 @@ use rainstorm_core::format::message::IGNORE_PARSE_ERRORS;
 use rainstorm_core::option::{OptionResult, Options};
 use rainstorm_filesystem::PostedFile;
 use rainstorm_formats::{Format, Malformed, adapt_fields, bom_length, without_views};
+use rainstorm_macros::boxed;
 use serde::de::IgnoredAny;
 
 use super::log::size_of_rows;
@@ -97,6 +98,7 @@ pub struct Body {
 ///
 /// # Errors
 /// See [`BodyError`].
+#[boxed]
 pub async fn decode_body(
     table: &TableOptions,
     format: Option<BodyFormat>,
@@ -109,6 +111,7 @@ pub async fn decode_body(
 ///
 /// # Errors
 /// See [`BodyError`].
+#[boxed]
 pub async fn read_body(
     table: &TableOptions,
     format: Option<BodyFormat>,

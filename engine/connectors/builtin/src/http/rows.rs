@@ -8,6 +8,7 @@ use futures::stream::{self, BoxStream};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Snapshot};
 
 use super::finder::{Finder, Found, ScannedLog};
@@ -45,6 +46,7 @@ pub fn read_log(
 ///
 /// # Errors
 /// `Storage`, and `Invalid` if such a file has been deleted.
+#[boxed]
 pub async fn with_inline_rows(
     url: &str,
     parts: &[Part],

@@ -13,6 +13,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{Change, ChangeFile, Part};
 
 use super::admission::{Admitted, Keys, combined};
@@ -48,6 +49,7 @@ impl Admitted {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn to_change(
         &self,
         url: &str,
@@ -101,6 +103,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// `Storage`, and `Invalid` if the log cannot be read.
+    #[boxed]
     pub async fn take_over(url: &str, context: &ConnectorContext) -> Result<u64> {
         let log = Log::open(url, &context.storage)?;
         for _ in 0..ATTEMPTS_MAX {
@@ -119,6 +122,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over).
+    #[boxed]
     pub async fn open(&mut self) -> Result<u64> {
         Ok(self.apply(Edit::Open).await?.head.end())
     }
@@ -127,6 +131,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over).
+    #[boxed]
     pub async fn keys(&mut self) -> Result<Keys> {
         self.apply(Edit::Open).await?.keys().await
     }
@@ -141,6 +146,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over), and `Invalid` if the files lack earlier rows.
+    #[boxed]
     pub async fn store(&mut self, changes: &[Arc<Change>], size_limit: u64) -> Result<()> {
         let segment_bytes = (size_limit / FREED_PART).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
         self.apply(Edit::Store { changes, segment_bytes }).await.map(drop)
@@ -150,6 +156,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over).
+    #[boxed]
     pub async fn make_room(&mut self, wanted: u64, size_limit: u64, read: u64) -> Result<()> {
         self.apply(Edit::MakeRoom { wanted, size_limit, read }).await.map(drop)
     }
@@ -165,6 +172,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over).
+    #[boxed]
     pub async fn expire_rows(&mut self, retention: Duration, read: u64) -> Result<()> {
         self.apply(Edit::Expire { retention, read }).await.map(drop)
     }
@@ -173,6 +181,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// As [`take_over`](Self::take_over).
+    #[boxed]
     pub async fn expire_keys(&mut self) -> Result<bool> {
         let now_ms = self.context.clock.now_ms();
         let has_expired = self.files.as_mut().is_some_and(|files| files.expire_keys(now_ms));
@@ -184,6 +193,7 @@ impl StoredLog {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn sweep(&self) -> Result<()> {
         let log = Log::open(&self.url, &self.context.storage)?;
         let before_ms = self.context.clock.now_ms() - ABANDONED_AGE.as_millis() as i64;

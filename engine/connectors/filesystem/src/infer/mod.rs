@@ -24,6 +24,7 @@ pub use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Kind};
+use rainstorm_macros::boxed;
 use rainstorm_table::options::is_read_once;
 use rainstorm_table::partition;
 use rainstorm_table::specs::STRICT;
@@ -44,6 +45,7 @@ pub(super) const SEQUENCE: &str = "_sequence";
 /// # Errors
 /// `Invalid` if there are no files, or if their content is ambiguous or contradictory. `Storage` if
 /// they cannot be read.
+#[boxed]
 pub async fn infer(storage: &Storage, options: &BTreeMap<String, String>) -> Result<InferredTable> {
     // Compaction may replace a file between the listing and the read.
     const ATTEMPTS: usize = 4;

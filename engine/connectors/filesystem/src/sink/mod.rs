@@ -16,6 +16,7 @@ use rainstorm_core::connector::{
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Error, Generation, JobId, OperatorId, Result};
 use rainstorm_formats::{Format, check_type};
+use rainstorm_macros::boxed;
 use rainstorm_table::commit::committer::{Committer, CommitterState};
 use rainstorm_table::commit::flush::Flush;
 use rainstorm_table::commit::log::{CommitLog, Since};
@@ -163,6 +164,7 @@ impl FilesystemSink {
 
     /// Creates a writer whose files have these names.
     #[doc(hidden)]
+    #[boxed]
     pub async fn table_writer(&self, root: TableRoot, names: Names) -> Result<TableWriter> {
         let (mut options, context) = (self.options.clone(), self.context.clone());
         if let Some(commit) = options.commit.as_mut().filter(|_| self.overwrite.is_some()) {
@@ -177,6 +179,7 @@ impl FilesystemSink {
 
     /// Reads the table's commit log.
     #[doc(hidden)]
+    #[boxed]
     pub async fn log(&self) -> Result<Snapshot> {
         Snapshot::read(&self.root()?, self.options.format).await
     }

@@ -11,6 +11,7 @@ use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::option::{OptionError, OptionResult};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Malformed};
+use rainstorm_macros::boxed;
 use rainstorm_table::options::Options;
 
 use super::context::FileContext;
@@ -49,6 +50,7 @@ impl PostedFile {
     }
 
     /// Examines the beginning of a body. If that does not fit the table, the result says why.
+    #[boxed]
     pub async fn open(&self, body: Bytes) -> Result<Result<PostedRows, Malformed>> {
         let wanted = ReadRequest {
             options: &self.options,
@@ -88,6 +90,7 @@ pub struct PostedRows {
 #[doc(hidden)]
 impl PostedRows {
     /// Returns the next rows, `None` at the end, or the first malformed record.
+    #[boxed]
     pub async fn read(&mut self) -> Result<Result<Option<RecordBatch>, Malformed>> {
         let decoded = match self.rows.read(&self.file).await {
             Ok(Some(decoded)) => decoded,

@@ -12,6 +12,7 @@ use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::shortened;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Kind, ParquetFile, ParquetRows, parse_value};
+use rainstorm_macros::boxed;
 use rainstorm_table::options::Options;
 use rainstorm_table::partition;
 use rainstorm_table::table_root::TableRoot;
@@ -53,6 +54,7 @@ pub(crate) enum Opened {
 
 impl OpenFile {
     /// Opens a file of the table at `root`. Returns `None` if partition pruning excludes it.
+    #[boxed]
     pub async fn open(
         root: &TableRoot,
         meta: ObjectMeta,

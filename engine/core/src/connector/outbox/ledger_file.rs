@@ -14,6 +14,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
+use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::staging::Staging;
@@ -55,6 +56,7 @@ pub struct LedgerFile {
 
 impl LedgerFile {
     /// Opens the file of a lane, and fences its earlier writer.
+    #[boxed]
     pub async fn fence(staging: &Staging, lane: Lane) -> Result<Self> {
         let mut file = Self::open(staging, &format!("lane-{}", lane.writer)).await?;
         file.write().await?;
@@ -62,6 +64,7 @@ impl LedgerFile {
     }
 
     /// Opens the file that the master writes.
+    #[boxed]
     pub async fn of_job(staging: &Staging) -> Result<Self> {
         Self::open(staging, "job").await
     }
@@ -72,6 +75,7 @@ impl LedgerFile {
     }
 
     /// Returns the entries of all files.
+    #[boxed]
     pub async fn entries(staging: &Staging) -> Result<Entries> {
         let ((store, folder), mut entries) = (staging.folder(FOLDER), Entries::new());
         let listed: Result<Vec<_>, _> = store.list(Some(&folder)).try_collect().await;
@@ -98,12 +102,14 @@ impl LedgerFile {
     }
 
     /// Sets an entry, and [writes](Self::write) the file.
+    #[boxed]
     pub async fn set(&mut self, key: &str, value: &str) -> Result<()> {
         self.content.entries.insert(key.to_owned(), value.to_owned());
         self.write().await
     }
 
     /// Stores the content, unless another process has written the file since.
+    #[boxed]
     pub async fn write(&mut self) -> Result<()> {
         use object_store::Error::{AlreadyExists, Precondition};
         (self.content.version, self.content.nonce) = (FORMAT.version(), unique_id().to_string());

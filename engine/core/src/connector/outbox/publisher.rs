@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use rainstorm_macros::boxed;
 
 use super::chunk;
 use super::definition::Outbox;
@@ -79,6 +80,7 @@ impl Publisher {
     /// Of the kind `Retry` if the target or the store is unavailable, or if the session was fenced
     /// or timed out. The caller decides whether the job still wants the publication. Any other
     /// error lasts until the user removes its cause.
+    #[boxed]
     pub async fn advance(&mut self, publication: &Publication) -> Result<bool> {
         let was_open = self.recovered.is_some();
         let mut recovered = match self.recovered.take() {

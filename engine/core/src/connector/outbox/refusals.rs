@@ -10,6 +10,7 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_macros::boxed;
 use serde_json::json;
 
 use super::chunk::FORMAT;
@@ -37,6 +38,7 @@ impl Refusals {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn add(&self, name: &str, reason: &str, payload: &str) -> Result<()> {
         let file = json!({ "version": FORMAT.version(), "reason": reason, "payload": payload });
         let path = self.directory.clone().join(name);
@@ -47,6 +49,7 @@ impl Refusals {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn list(&self) -> Result<Vec<Path>> {
         let listed = self.store.list(Some(&self.directory)).map_ok(|file| file.location);
         let mut paths: Vec<_> = listed.try_collect().await.map_err(|it| self.failed(it))?;
@@ -58,6 +61,7 @@ impl Refusals {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if it is malformed.
+    #[boxed]
     pub async fn read(&self, path: &Path) -> Result<RejectedRow> {
         let file = async { self.store.get(path).await?.bytes().await };
         let file = file.await.map_err(|it| self.failed(it))?;
@@ -75,6 +79,7 @@ impl Refusals {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn remove(&self, paths: &[Path]) -> Result<()> {
         for path in paths {
             match self.store.delete(path).await {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rainstorm_macros::boxed;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::chunk;
@@ -59,6 +60,7 @@ impl Stager {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn write(&mut self, records: &[u8]) -> Result<()> {
         if self.records.len() + records.len() > CHUNK_BYTES {
             self.close_chunk().await?;
@@ -74,6 +76,7 @@ impl Stager {
     ///
     /// # Errors
     /// `Storage`.
+    #[boxed]
     pub async fn prepare(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
         self.close_chunk().await?;
         self.await_upload().await?;

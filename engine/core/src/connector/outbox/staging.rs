@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_macros::boxed;
 
 use super::definition::Outbox;
 use super::ledger::Checkpoint;
@@ -52,6 +53,7 @@ impl Staging {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if a committable is malformed.
+    #[boxed]
     pub async fn is_published(&self, committables: &[Committable]) -> Result<bool> {
         let Some(first) = committables.first() else { return Ok(true) };
         Ok(!self.exists(&Staged::decode(first)?.file_name(0)).await?)
@@ -62,6 +64,7 @@ impl Staging {
     ///
     /// # Errors
     /// `Restore` if their rows have not all been published; `Storage`.
+    #[boxed]
     pub async fn require_published(
         storage: &Storage,
         (sink, table): (OperatorId, &str),
@@ -87,6 +90,7 @@ impl Staging {
     ///
     /// # Errors
     /// `Storage`, or `Restore` if a committable is malformed.
+    #[boxed]
     pub async fn mark_delayed(&self, committables: &[Committable]) -> Result<()> {
         let Some(first) = committables.first() else { return Ok(()) };
         self.write(DELAYED, Staged::decode(first)?.file_name(0).into()).await
@@ -104,6 +108,7 @@ impl Staging {
     ///
     /// # Errors
     /// `Storage`. The next call deletes the remaining files.
+    #[boxed]
     pub async fn sweep(&self, published: Checkpoint, attempt: Attempt) -> Result<()> {
         let end = [published.generation.0, attempt.0.into(), published.epoch.0];
         let failed = |error| Error::storage(format!("clean up {}", self.directory), error);

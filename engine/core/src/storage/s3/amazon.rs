@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use rainstorm_macros::boxed;
 use reqwest::Url;
 
 use super::given::{Given, Origin};
@@ -200,6 +201,7 @@ impl Credentials {
 /// # Errors
 /// If the node has no role, or the service that hands out its keys fails.
 #[doc(hidden)]
+#[boxed]
 pub async fn role_credentials(region: &str) -> object_store::Result<Arc<AwsCredential>> {
     with_role(region).build()?.credentials().get_credential().await
 }

@@ -36,6 +36,7 @@ mod writes;
 use std::sync::Arc;
 
 use object_store::aws::AwsCredential;
+use rainstorm_macros::boxed;
 
 #[doc(hidden)]
 pub use self::access::CLOUD_OPTIONS;
@@ -59,6 +60,7 @@ pub use self::store::{QUALIFIER, S3Store};
 /// # Errors
 /// `Invalid` if there are no keys; `Storage` if they cannot be fetched.
 #[doc(hidden)]
+#[boxed]
 pub async fn signing_keys(
     options: &Options,
     storage: &super::Storage,

@@ -12,6 +12,7 @@ use object_store::{
     CopyMode, CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use rainstorm_macros::boxed;
 
 use super::bucket::{Bucket, is_probe};
 use super::given::Options;
@@ -78,6 +79,7 @@ impl S3Store {
     ///
     /// # Errors
     /// If the bucket is missing, denies writes or does not support conditional writes.
+    #[boxed]
     pub async fn check_writable(&self, path: &Path) -> Result<()> {
         let place = self.object(path).await?;
         place.bucket.writer(&place.key).await.map(drop)

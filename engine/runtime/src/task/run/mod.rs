@@ -22,6 +22,7 @@ use rainstorm_core::hash::key_groups_of;
 use rainstorm_core::memory::{MemoryBudget, MemoryUsage};
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
 use rainstorm_core::{Epoch, Error, OperatorId, Result};
+use rainstorm_macros::boxed;
 use tokio::sync::{mpsc, watch};
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
@@ -46,11 +47,13 @@ use crate::state::StateSpool;
 /// without a report.
 ///
 /// The task's source is not aligned with others and learns of no commits; see [`run_with`].
+#[boxed]
 pub async fn run(task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
     run_with(task, &LocalSources::isolated(), events).await;
 }
 
 /// Like [`run`], for a task that shares `sources` with the other local tasks of its attempt.
+#[boxed]
 pub async fn run_with(
     task: Task,
     sources: &LocalSources,
@@ -60,6 +63,7 @@ pub async fn run_with(
 }
 
 /// Like [`run_with`], for a task that also restores the state in `spool`.
+#[boxed]
 pub async fn run_from(
     mut task: Task,
     spool: Option<Arc<StateSpool>>,

@@ -12,6 +12,7 @@ use object_store::path::Path;
 use rainstorm_core::connector::{CommitId, Committable};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Generation, OperatorId, Result};
+use rainstorm_macros::boxed;
 
 use super::log::{CommitLog, LogEnd, Since, first_commit};
 use super::log_files::pack;
@@ -62,6 +63,7 @@ struct Partitions {
 impl Committer<'_> {
     /// Appends the files of one checkpoint to the table. `known` is the result of the previous
     /// call.
+    #[boxed]
     pub async fn commit(
         &self,
         known: Option<CommitterState>,
@@ -206,6 +208,7 @@ impl Committer<'_> {
     }
 
     /// Writes the success files of these partitions, if the table has such files.
+    #[boxed]
     pub async fn mark_complete(&self, folders: BTreeSet<&str>) -> Result<()> {
         let Some(partitions) = self.partitions else { return Ok(()) };
         for folder in folders {

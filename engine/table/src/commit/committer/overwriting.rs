@@ -15,6 +15,7 @@ use rainstorm_base::format::Format;
 use rainstorm_core::connector::{CommitId, Committable};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Epoch, Error, Generation, JobId, Result};
+use rainstorm_macros::boxed;
 use serde_json::{Value, json};
 
 use super::Committer;
@@ -32,6 +33,7 @@ const FORMAT: Format = Format::new("overwrite", 1);
 
 impl Committer<'_> {
     /// Returns the names of the table's files, after checking that they may be overwritten.
+    #[boxed]
     pub async fn snapshot(&self, overwrite: &Overwrite) -> Result<Vec<String>> {
         let mut log = CommitLog::list(self.root, Since::LastOverwrite).await?;
         let mut uncommitted = None;
@@ -49,6 +51,7 @@ impl Committer<'_> {
     }
 
     /// Records the base of a generation that starts from the beginning.
+    #[boxed]
     pub async fn record_base(
         &self,
         job: &JobId,
@@ -66,6 +69,7 @@ impl Committer<'_> {
 
     /// Holds back the files of one checkpoint, and replaces the table if the job ends with it.
     /// Returns a warning for the user, if there is one.
+    #[boxed]
     pub async fn overwrite(
         &self,
         overwrite: &Overwrite,

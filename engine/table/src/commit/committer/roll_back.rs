@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use rainstorm_core::connector::CommitId;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::Committer;
 use crate::commit::log::{CommitLog, Entry};
@@ -20,6 +21,7 @@ const ATTEMPTS_MAX: usize = 100;
 
 impl Committer<'_> {
     /// Rolls back the files that the job published after the checkpoint that it is restored from.
+    #[boxed]
     pub async fn roll_back(&self, id: &CommitId) -> Result<()> {
         let author = Author::new(id, self.sink);
         let mut snapshot = Snapshot::read(self.root, self.format).await?;

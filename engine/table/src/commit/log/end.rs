@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use rainstorm_core::Result;
+use rainstorm_macros::boxed;
 
 use super::{CommitLog, Since};
 use crate::commit::log_files::{create, exists, read, was_packed};
@@ -157,6 +158,7 @@ impl LogEnd {
 
     /// Publishes a commit that replaces no files under the next free number, unless its author has
     /// done so already. Returns the number.
+    #[boxed]
     pub async fn publish(&mut self, root: &TableRoot, commit: &Commit) -> Result<Option<u64>> {
         loop {
             if commit.author.as_ref().is_some_and(|author| self.contains(author)) {

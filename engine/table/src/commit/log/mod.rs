@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use rainstorm_core::connector::CommitId;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Epoch, Error, Generation, OperatorId, Result};
+use rainstorm_macros::boxed;
 
 pub(crate) use self::end::LogEnd;
 use super::log_files::{create, exists, read, was_packed};
@@ -177,6 +178,7 @@ impl CommitLog {
     }
 
     /// Lists and reads the commits of a table.
+    #[boxed]
     pub async fn list(root: &TableRoot, since: Since) -> Result<Self> {
         let mut log = Self::default();
         log.refresh(root, since).await?;
@@ -185,6 +187,7 @@ impl CommitLog {
 
     /// Reads the commits before a number. Returns `None` if there are none, or if some are only left
     /// in a pack with later ones.
+    #[boxed]
     pub async fn before(root: &TableRoot, end: u64) -> Result<Option<Self>> {
         let mut files = root.list(&root.path.clone().join(FOLDER)).await?;
         files.retain(|name, _| CommitRange::of_name(name).is_some_and(|file| file.last < end));
@@ -194,6 +197,7 @@ impl CommitLog {
     }
 
     /// Lists the log and reads the new commits.
+    #[boxed]
     pub async fn refresh(&mut self, root: &TableRoot, since: Since) -> Result<()> {
         let folder = root.path.clone().join(FOLDER);
         let mut gone = None;
@@ -217,6 +221,7 @@ impl CommitLog {
     }
 
     /// Publishes the first commit, unless the log has one.
+    #[boxed]
     pub async fn begin(&mut self, root: &TableRoot, now_ms: TimestampMs) -> Result<()> {
         while self.is_empty() {
             self.try_publish(root, first_commit(root, now_ms).await?).await?;

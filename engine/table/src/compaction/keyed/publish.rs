@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::{Error, Result};
+use rainstorm_macros::boxed;
 
 use super::base::Target;
 use super::plan::{base_files, due_ranges, expired, has_enough_deltas, has_only_deletions};
@@ -45,6 +46,7 @@ struct Planned {
 impl KeyedTable {
     /// Compacts the partitions that are due, and removes expired deletion files. Returns the
     /// numbers of replaced and of new files.
+    #[boxed]
     pub async fn compact(
         &self,
         snapshot: &mut Snapshot,

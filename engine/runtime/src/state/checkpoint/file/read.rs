@@ -9,6 +9,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_macros::boxed;
 
 use super::index::{self, Entry};
 use super::{HEADER_BYTES, KEY_GROUP, block};
@@ -77,6 +78,7 @@ pub fn decode(
 ///
 /// # Errors
 /// `Storage` if the store fails; `Restore` if the file is corrupt or has an unsupported version.
+#[boxed]
 pub async fn read(
     store: &dyn ObjectStore,
     path: &Path,
