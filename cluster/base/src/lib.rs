@@ -28,3 +28,6 @@ pub mod timeline;
 #[doc(hidden)]
 pub mod tls;
 pub mod units;
+
+#[doc(hidden)]
+pub use threads::{spawn, spawn_on};

@@ -1,7 +1,7 @@
 //! Keeps heavy work off the threads that serve Raft, gossip and RPC.
 
 use std::hint::black_box;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -20,6 +20,21 @@ pub const PLAN_STACK_BYTES: usize = 256 << 20;
 /// of more than 1 KiB.
 const ALLOCATIONS_PER_COLLECTION: usize = 100;
 
+/// Starts a task on the current runtime, like [`spawn_on`].
+#[doc(hidden)]
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    spawn_on(&Handle::current(), task)
+}
+
+/// Starts a task. Its type is erased, so that Tokio's code is not compiled again for each caller.
+#[doc(hidden)]
+pub fn spawn_on<T: Send + 'static>(
+    runtime: &Handle,
+    task: impl Future<Output = T> + Send + 'static,
+) -> JoinHandle<T> {
+    runtime.spawn(Box::pin(task) as Pin<Box<dyn Future<Output = T> + Send>>)
+}
+
 /// Runs `work` on a blocking thread of `runtime`.
 ///
 /// Such a thread makes a few large allocations, such as chunks, that other threads free. The
@@ -29,8 +44,15 @@ pub fn spawn_blocking<T: Send + 'static>(
     runtime: &Handle,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
+    spawn_boxed_blocking(runtime, Box::new(work))
+}
+
+fn spawn_boxed_blocking<T: Send + 'static>(
+    runtime: &Handle,
+    work: Box<dyn FnOnce() -> T + Send>,
+) -> JoinHandle<T> {
     if environment::current().is_some() {
-        return runtime.spawn(async move { work() });
+        return spawn_on(runtime, async move { work() });
     }
     runtime.spawn_blocking(move || {
         for _ in 0..ALLOCATIONS_PER_COLLECTION {
@@ -47,7 +69,7 @@ pub fn spawn_heavy<T: Send + 'static>(
 ) -> JoinHandle<T> {
     let runtime = Handle::current();
     if environment::current().is_some() {
-        return runtime.spawn(work);
+        return spawn_on(&runtime, work);
     }
     spawn_blocking(&runtime.clone(), move || runtime.block_on(work))
 }
@@ -64,7 +86,7 @@ pub fn spawn_unbounded(
 ) -> io::Result<()> {
     let runtime = Handle::current();
     if environment::current().is_some() {
-        runtime.spawn(work);
+        spawn_on(&runtime, work);
         return Ok(());
     }
     thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(work)).map(drop)

@@ -115,7 +115,7 @@ impl HttpServer {
         let mut builder = Builder::new_multi_thread();
         builder.thread_name("http").worker_threads(THREADS).max_blocking_threads(THREADS);
         let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
-        runtime.spawn(async move {
+        rainstorm_base::spawn_on(&runtime, async move {
             if let Err(error) = serve(listener, config, origins).await {
                 tracing::error!(%error, "the HTTP server has stopped");
             }

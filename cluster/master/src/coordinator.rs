@@ -37,8 +37,8 @@ impl Coordinator {
         let workers = Workers::new(&node);
         let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
         let runner = JobRunner::new(&node, &workers, &jobs);
-        tokio::spawn(runner.clone().sweep_leases());
-        tokio::spawn(runner.clone().measure_leases());
+        rainstorm_base::spawn(runner.clone().sweep_leases());
+        rainstorm_base::spawn(runner.clone().measure_leases());
         Ok(Self { node, jobs, workers, admin, runner })
     }
 }

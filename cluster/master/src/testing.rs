@@ -81,7 +81,7 @@ impl FakeWorker {
         let server = tonic::transport::Server::builder()
             .add_service(WorkerServer::new(self.clone()))
             .add_service(NoticesServer::new(self.clone()));
-        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+        rainstorm_base::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         address
     }
 }

@@ -155,7 +155,7 @@ async fn a_node_joins_through_a_seed_if_the_master_is_down() {
     let (new, seed) = (Node::start(0, "0.2.0").await, Node::start(1, "0.2.0").await);
     let master = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = master.local_addr().unwrap().to_string();
-    let _closing = tokio::spawn(async move { while master.accept().await.is_ok() {} });
+    let _closing = rainstorm_base::spawn(async move { while master.accept().await.is_ok() {} });
     new.gossip.join(&address, std::slice::from_ref(&seed.address)).await.unwrap();
     assert_eq!(new.alive(), 2);
 }

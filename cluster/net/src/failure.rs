@@ -115,7 +115,7 @@ mod tests {
     #[tokio::test]
     async fn a_peer_that_closes_the_connection_is_reachable() {
         let (listener, endpoint) = listen().await;
-        tokio::spawn(async move { listener.accept().await.unwrap().0.read_u8().await });
+        rainstorm_base::spawn(async move { listener.accept().await.unwrap().0.read_u8().await });
         assert_eq!(classify(endpoint).await, (false, true));
     }
 

@@ -97,7 +97,7 @@ impl<F: Fn(Box<dyn Duplex>) + Clone + Send + Sync + 'static> Links<F> {
             return Some(connection);
         }
         let accept = self.clone().accept(Box::new(connection));
-        tokio::spawn(tokio::time::timeout(GREETING_TIMEOUT, accept));
+        rainstorm_base::spawn(tokio::time::timeout(GREETING_TIMEOUT, accept));
         None
     }
 

@@ -110,7 +110,7 @@ impl PostgresServer {
             leaders: Arc::new(Leaders::new(leader, clock).beside(own, files)),
         };
         let runtime = runtime.map_err(failed)?;
-        runtime.spawn(async move {
+        rainstorm_base::spawn_on(&runtime, async move {
             if let Err(error) = serve(listener, Arc::new(admission)).await {
                 tracing::error!(%error, "the PostgreSQL server has stopped");
             }

@@ -200,7 +200,7 @@ impl Plain {
     async fn serve() -> Result<Channel> {
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?.with_nodelay(Some(true));
         let endpoint = Channel::from_shared(format!("http://{}", incoming.local_addr()?))?;
-        tokio::spawn(Server::builder().serve_with_incoming(Self, incoming));
+        rainstorm_base::spawn(Server::builder().serve_with_incoming(Self, incoming));
         Ok(endpoint.connect().await?)
     }
 

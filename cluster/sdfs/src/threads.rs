@@ -38,7 +38,9 @@ impl Threads {
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
         let Some(runtime) = &self.0 else { return Box::pin(work).await };
-        AbortOnDropHandle::new(runtime.spawn(work)).await.map_err(|error| unfinished(&error))?
+        AbortOnDropHandle::new(rainstorm_base::spawn_on(runtime, work))
+            .await
+            .map_err(|error| unfinished(&error))?
     }
 }
 

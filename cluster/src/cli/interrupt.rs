@@ -64,7 +64,7 @@ impl Interrupt {
             exit_delays: watch::Sender::new(()),
         };
         let pressed = interrupt.clone();
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             loop {
                 tokio::select! {
                     _ = interrupts.recv() => {

@@ -29,12 +29,14 @@ const POSTGRES: &[&str] = &["--pg-listen", "127.0.0.1:0"];
 async fn through_other_account(target: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (listener.local_addr().unwrap(), target.parse().unwrap());
-    tokio::spawn(async move {
+    rainstorm_base::spawn(async move {
         while let Ok((mut client, _)) = listener.accept().await {
             let socket = TcpSocket::new_v4().unwrap();
             fchown(&socket, Some(other_account()), None).unwrap();
             let mut server = socket.connect(target).await.unwrap();
-            tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+            rainstorm_base::spawn(
+                async move { copy_bidirectional(&mut client, &mut server).await },
+            );
         }
     });
     address.to_string()
@@ -67,7 +69,7 @@ pub(crate) async fn as_other_account(
 async fn show_tables(address: &str) -> Result<(), tokio_postgres::Error> {
     let url = format!("postgresql://anyone@{address}");
     let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
-    tokio::spawn(connection);
+    rainstorm_base::spawn(connection);
     client.batch_execute("SHOW TABLES").await
 }
 

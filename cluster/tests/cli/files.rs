@@ -112,7 +112,7 @@ async fn while_a_process_holds_the_directory_it_is_asked() {
     let server = tonic::transport::Server::builder()
         .add_service(MembershipServer::new(Alone))
         .add_service(service);
-    tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+    rainstorm_base::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     held.publish_address(&address).unwrap();
 
     std::fs::write(here.join("a.txt"), "rain\n").unwrap();

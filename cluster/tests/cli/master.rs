@@ -54,7 +54,7 @@ pub(crate) async fn start(events: Vec<Event>, then: Then, stuck: bool) -> (Strin
     let server = tonic::transport::Server::builder()
         .add_service(MembershipServer::new(Alone))
         .add_service(ClientServer::new(master));
-    tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+    rainstorm_base::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     (address, seen)
 }
 

@@ -67,7 +67,10 @@ impl Opener {
             };
             this.timeline.get_or_try_init(open).await.cloned()
         };
-        let open = self.runtime.spawn(self.stopped.clone().run_until_cancelled_owned(open));
+        let open = rainstorm_base::spawn_on(
+            &self.runtime,
+            self.stopped.clone().run_until_cancelled_owned(open),
+        );
         open.await.ok().flatten().ok_or_else(superseded)?
     }
 

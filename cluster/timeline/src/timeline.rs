@@ -157,7 +157,7 @@ impl Timeline {
 
     /// Runs a task until it ends or the timeline stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.stopped.clone().run_until_cancelled_owned(Box::pin(task)));
+        rainstorm_base::spawn(self.stopped.clone().run_until_cancelled_owned(Box::pin(task)));
     }
 
     /// Locks the state.

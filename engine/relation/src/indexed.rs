@@ -167,7 +167,7 @@ impl RelationAtTick {
         if !snapshot.parts().all(is_inline) {
             // Only the runs of files are stored and shared, and a large change gets no run at all.
             let (link, url) = (link.clone(), snapshot.relation.url().to_owned());
-            tokio::spawn(async move { link.0.call(Request::Flush { url }).await });
+            rainstorm_base::spawn(async move { link.0.call(Request::Flush { url }).await });
         }
         join_changes(&mut snapshot.changes, 0);
         let expires = scan.context.clock.instant() + KEPT;

@@ -322,7 +322,7 @@ pub(super) async fn follow(
     resume(&headers, &mut request.settings)?;
     let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
     let session = api.session(&principal);
-    tokio::spawn(async move {
+    rainstorm_base::spawn(async move {
         let answer = async {
             let last = match Box::pin(send_answer(session, request, &events)).await {
                 Ok(None) => event("end", "{}"),

@@ -102,7 +102,7 @@ impl Logs for LogService {
         let search = wire::search(&request);
         let search = search.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (replies, stream) = mpsc::channel(REPLIES_WAITING);
-        tokio::spawn(self.clone().answer(request, search, replies));
+        rainstorm_base::spawn(self.clone().answer(request, search, replies));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }

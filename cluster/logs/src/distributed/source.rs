@@ -118,7 +118,7 @@ impl Source {
         };
         let uuid = Uuid::from_slice(&node).map_err(Unreachable::other)?;
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
-        tokio::spawn(forward(replies, sender));
+        rainstorm_base::spawn(forward(replies, sender));
         Ok((Self { name: name.to_owned(), uuid, answers }, begin))
     }
 
@@ -131,7 +131,7 @@ impl Source {
     ) -> Self {
         let uuid = segments.first().map_or(Uuid::nil(), |segment| segment.uuid);
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             if let Err(error) = search_archived(&segments, &*files, &request, &sender).await {
                 let _ = sender
                     .send(Answer::Trouble(format!("cannot read the log archive: {error}")))

@@ -434,7 +434,10 @@ impl Driver {
             let state = state.into();
             let status = client::Job { state, error, ended_ms: now, ..self.job.describe() };
             if !self.save_status(status).await {
-                tokio::spawn(retry_save_status(self.runner.clone(), Arc::clone(&self.job)));
+                rainstorm_base::spawn(retry_save_status(
+                    self.runner.clone(),
+                    Arc::clone(&self.job),
+                ));
             }
         }
         self.publish_end(state, failure, now);

@@ -214,7 +214,7 @@ impl Driver {
             return;
         }
         let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let Some(held) = held else { return };
             if let Err(error) = store.collect_garbage(&held.head).await {
                 // The remaining garbage is collected after the next checkpoint.

@@ -97,7 +97,7 @@ impl Test {
             submission: None,
             last_attempt: None,
         };
-        tokio::spawn(master.runner.clone().drive(Arc::clone(&job), run, messages));
+        rainstorm_base::spawn(master.runner.clone().drive(Arc::clone(&job), run, messages));
         let generation = Generation(if restore.is_some() { 2 } else { 1 });
         Self { members, files, store, job, generation }
     }

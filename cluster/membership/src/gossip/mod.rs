@@ -301,12 +301,14 @@ impl Gossip {
                 Effect::Send(address, packet) => {
                     let (socket, unknown) = state.resolver.find(self.clock.instant(), &address);
                     if unknown {
-                        tokio::spawn(Arc::clone(self).look_up(address));
+                        rainstorm_base::spawn(Arc::clone(self).look_up(address));
                     }
                     let packet = socket.map(|to| (to, state.write(self.cluster_id, &packet)));
                     packets.extend(packet);
                 }
-                Effect::Exchange(address) => drop(tokio::spawn(Arc::clone(self).meet(address))),
+                Effect::Exchange(address) => {
+                    drop(rainstorm_base::spawn(Arc::clone(self).meet(address)));
+                }
                 Effect::Tell(event) => {
                     log_event(&event, state.swim.own().roles.contains(&Role::Master));
                     state.subscribers.retain(|subscriber| subscriber.send(event.clone()).is_ok());

@@ -119,7 +119,7 @@ mod tests {
     async fn a_node_that_looks_for_its_cluster_lives_and_is_not_ready() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(async move { serve_joining(&listener).await });
+        rainstorm_base::spawn(async move { serve_joining(&listener).await });
         for (path, status) in [("healthz", " 200 "), ("readyz", " 503 ")] {
             let (mut socket, mut answer) =
                 (TcpStream::connect(address).await.unwrap(), String::new());

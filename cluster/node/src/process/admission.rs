@@ -28,7 +28,8 @@ pub(super) fn admitted(
     refusals: Refusals,
 ) -> impl Stream<Item = io::Result<TcpStream>> {
     let (others, queue) = mpsc::channel(QUEUED_CONNECTIONS);
-    let server = AbortOnDropHandle::new(tokio::spawn(serve_others(queue, open_routes, refusals)));
+    let server =
+        AbortOnDropHandle::new(rainstorm_base::spawn(serve_others(queue, open_routes, refusals)));
     connections.try_filter_map(move |connection| {
         // The second server runs as long as this stream exists.
         let _ = &server;

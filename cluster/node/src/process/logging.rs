@@ -72,7 +72,7 @@ impl Logging {
     /// Starts archiving lines in SDFS.
     pub(super) fn start_archiving(&mut self, context: &Context) {
         let archive = archive(self.archiver(context), self.journal.config(), context.clone());
-        self.archiving = Some(AbortOnDropHandle::new(tokio::spawn(archive)));
+        self.archiving = Some(AbortOnDropHandle::new(rainstorm_base::spawn(archive)));
     }
 
     fn archiver(&self, context: &Context) -> Archiver {

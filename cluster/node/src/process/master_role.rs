@@ -70,9 +70,9 @@ impl MasterRole {
         );
         let skews = Skews::default();
         let tasks = vec![
-            tokio::spawn(skews.clone().measure(context.clone(), current.subscribe())),
-            tokio::spawn(follow_leadership),
-            tokio::spawn(reconcile(files.clone(), context, current.subscribe())),
+            rainstorm_base::spawn(skews.clone().measure(context.clone(), current.subscribe())),
+            rainstorm_base::spawn(follow_leadership),
+            rainstorm_base::spawn(reconcile(files.clone(), context, current.subscribe())),
         ];
         let tasks = tasks.into_iter().map(AbortOnDropHandle::new).collect();
         Ok(Self { files, current, skews, tasks })

@@ -242,7 +242,7 @@ impl Node {
         let both = async {
             tokio::join!(contact_seeds, OptionFuture::from(remove_former_ids));
         };
-        self.seed_task = Some(AbortOnDropHandle::new(tokio::spawn(both)));
+        self.seed_task = Some(AbortOnDropHandle::new(rainstorm_base::spawn(both)));
         self
     }
 

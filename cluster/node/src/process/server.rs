@@ -206,9 +206,9 @@ pub(super) fn serve(
         .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
     let stopped = stop.cancelled_owned();
-    Ok(tokio::spawn(async move {
+    Ok(rainstorm_base::spawn(async move {
         let open_routes = http::routes(parts.clone());
-        let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));
+        let metrics = metrics.map(|listener| rainstorm_base::spawn(http::serve(parts, listener)));
         let _metrics = metrics.map(AbortOnDropHandle::new);
         let served = if let Some(key) = key {
             let connections = links.among_sealed(accept::sealed(listener, key, refusals));

@@ -74,7 +74,7 @@ impl Drop for Staged {
     fn drop(&mut self) {
         let (files, path) = (Arc::clone(&self.files), self.path.clone());
         if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(async move { drop(files.delete(&path).await) });
+            rainstorm_base::spawn_on(&runtime, async move { drop(files.delete(&path).await) });
         }
     }
 }

@@ -53,7 +53,10 @@ impl Chunks {
         let router = config.masters.as_ref().map(|masters| {
             let (members, clock) = (Arc::clone(&masters.members), Arc::clone(&config.clock));
             let router = Arc::new(Router::new(config.node, members, Arc::clone(&peers), clock));
-            (Arc::clone(&router), AbortOnDropHandle::new(runtime.spawn(router.run())))
+            (
+                Arc::clone(&router),
+                AbortOnDropHandle::new(rainstorm_base::spawn_on(&runtime, router.run())),
+            )
         });
         Self::among(config, peers, Threads::current(), router)
     }

@@ -67,7 +67,7 @@ impl Chunks {
         let chunks = Threads::current().blocking(move || Self::open(&config)).await?;
         chunks.request_repair();
         let master = move || Some(Arc::new(RemoteCatalog::new(leader.get().1)) as Arc<dyn Catalog>);
-        let repair = tokio::spawn(chunks.clone().run_repair(master));
+        let repair = rainstorm_base::spawn(chunks.clone().run_repair(master));
         Ok((chunks, AbortOnDropHandle::new(repair)))
     }
 

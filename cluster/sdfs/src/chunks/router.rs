@@ -141,7 +141,10 @@ impl Router {
             let mut request = tonic::Request::new(message);
             request.set_timeout(RPC_TIMEOUT);
             // Messages may get lost.
-            self.runtime.spawn(async move { client.tell(request).await.map(drop) });
+            rainstorm_base::spawn_on(
+                &self.runtime,
+                async move { client.tell(request).await.map(drop) },
+            );
         }
     }
 

@@ -46,7 +46,7 @@ impl Lease {
             store.stage(call.clone()).await?;
         }
         let client = store.clone();
-        let renewals = tokio::spawn(async move {
+        let renewals = rainstorm_base::spawn(async move {
             loop {
                 SystemClock.sleep(RENEW_INTERVAL).await;
                 for call in &calls {
@@ -85,7 +85,7 @@ impl RemoteStore {
     pub(super) fn lease(&self, hashes: Vec<Bytes>) -> DropGuard {
         let (store, read, began) = (self.clone(), CancellationToken::new(), SystemClock.instant());
         let guard = read.clone().drop_guard();
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let id = request_id();
             read.run_until_cancelled(store.clone().renew(id.clone(), watch::channel(hashes).1))
                 .await;

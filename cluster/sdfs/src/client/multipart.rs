@@ -91,7 +91,7 @@ impl RemoteUpload {
         if self.renewing.is_none() {
             let renew =
                 self.store.clone().renew(self.header.request_id.clone(), self.stored.subscribe());
-            self.renewing = Some(AbortOnDropHandle::new(tokio::spawn(renew)));
+            self.renewing = Some(AbortOnDropHandle::new(rainstorm_base::spawn(renew)));
         }
         let threads = self.store.ring.replicas.threads.clone();
         let store = self.store.clone().store_chunk(self.header.request_id.clone(), pieces);

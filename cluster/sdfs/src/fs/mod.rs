@@ -83,7 +83,7 @@ impl Sdfs {
     pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
         let fs = Threads::current().blocking(open).await?;
-        tokio::spawn(fs.run_repair());
+        rainstorm_base::spawn(fs.run_repair());
         Ok(fs)
     }
 

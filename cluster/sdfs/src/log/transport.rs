@@ -110,7 +110,7 @@ impl Network {
     fn open_stream(self: &Arc<Self>, node: Uuid) -> mpsc::Sender<proto::LogMessage> {
         let (sender, receiver) = mpsc::channel(QUEUE);
         let network = Arc::clone(self);
-        self.runtime.spawn(async move {
+        rainstorm_base::spawn_on(&self.runtime, async move {
             if let Ok(mut client) = network.client(node) {
                 // Raft retransmits lost messages.
                 let _ = client.follow(ReceiverStream::new(receiver)).await;

@@ -248,7 +248,7 @@ async fn a_stalled_put_expires_and_its_chunks_are_collected() {
     let mut client = serve(fs.clone()).await.client();
     let mut replies =
         client.put(stream::iter(parts).chain(stream::pending())).await.unwrap().into_inner();
-    let put = tokio::spawn(async move { replies.message().await });
+    let put = rainstorm_base::spawn(async move { replies.message().await });
     while chunks_left(&fs).await == 0 {}
     while !put.is_finished() {
         clock.advance_to(clock.now_ms() + 60_000);

@@ -41,7 +41,7 @@ pub(crate) async fn serve(fs: Sdfs) -> RemoteStore {
         .max_decoding_message_size(rainstorm_net::limits::MAX_MESSAGE_BYTES);
     let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = tonic::transport::Server::builder().add_service(service).add_service(masters);
-    tokio::spawn(server.serve_with_incoming(incoming));
+    rainstorm_base::spawn(server.serve_with_incoming(incoming));
     RemoteStore::connect(&address, &Caller::default()).unwrap()
 }
 
@@ -333,7 +333,7 @@ async fn exactly_one_racing_conditional_write_wins() {
     assert_eq!(won.filter(|won| std::future::ready(*won)).count().await, 1);
     let increments = (0..8).map(|_| {
         let (store, path) = (store.clone(), path.clone());
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let mut done = 0;
             while done < 10 {
                 done += usize::from(increment(&store, &path).await);

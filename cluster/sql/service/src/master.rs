@@ -132,11 +132,11 @@ impl Master {
         let Scripts { node, runner, pipelines, .. } = &*self.scripts;
         pipelines.spawn(script::cursors::release_all(node.clone(), Arc::clone(runner.timeline())));
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
-        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
+        rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();
-        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
+        rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
         let purge = Arc::clone(&self.scripts.purges).finish_interrupted();
-        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));
+        rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));
     }
 
     /// Lists all jobs with their tasks, newest first.

@@ -42,7 +42,7 @@ pub(crate) struct Rescaler {
 impl Rescaler {
     pub(crate) fn new(clock: &ClockRef, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (sender, slots) = watch::channel(workers.total_slots().max(1));
-        tokio::spawn(poll_slots(Arc::clone(clock), workers.clone(), sender));
+        rainstorm_base::spawn(poll_slots(Arc::clone(clock), workers.clone(), sender));
         Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs), slots }
     }
 

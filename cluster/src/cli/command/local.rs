@@ -261,7 +261,7 @@ fn spawn(
     let stdin = child.stdin.take().expect("its input is piped");
     let (ready, is_ready) = oneshot::channel();
     let lines = BufReader::new(child.stdout.take().expect("its output is piped"));
-    let output = tokio::spawn(forward_output(lines, ready, Arc::clone(stdout)));
+    let output = rainstorm_base::spawn(forward_output(lines, ready, Arc::clone(stdout)));
     Ok((Process { child, stdin, output }, is_ready))
 }
 

@@ -32,7 +32,7 @@ pub(super) trait Server {
     async fn driver(&self) -> Client {
         let target = format!("host=127.0.0.1 port={} user=test", self.port());
         let (client, connection) = tokio_postgres::connect(&target, NoTls).await.unwrap();
-        tokio::spawn(connection);
+        rainstorm_base::spawn(connection);
         client
     }
 

@@ -191,7 +191,7 @@ async fn login_with_tls(
     let tls = TlsConnector::from(Arc::new(tls.with_no_client_auth()));
     let stream = tls.connect("localhost".try_into().unwrap(), socket).await.unwrap();
     let (client, connection) = config_of(cluster, user).connect_raw(stream, NoTls).await?;
-    tokio::spawn(connection);
+    rainstorm_base::spawn(connection);
     Ok(client)
 }
 

@@ -85,7 +85,7 @@ fn as_user(directory: &Path, user: &str, url: &str) -> Command {
 
 async fn connect(config: &Config) -> Result<Client, Error> {
     let (client, connection) = config.connect(NoTls).await?;
-    tokio::spawn(connection);
+    rainstorm_base::spawn(connection);
     Ok(client)
 }
 

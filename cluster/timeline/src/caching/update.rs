@@ -34,7 +34,7 @@ impl Drop for Listing {
 impl Timeline {
     pub(super) fn start_updating(self: &Arc<Self>, entry: &Arc<Entry>) {
         let listing = Listing(Arc::clone(self), Arc::clone(entry));
-        self.keyed.runtime.spawn(async move {
+        rainstorm_base::spawn_on(&self.keyed.runtime, async move {
             let Listing(timeline, entry) = &listing;
             entry.ended.run_until_cancelled(Box::pin(timeline.keep_cached(entry))).await;
         });

@@ -230,7 +230,7 @@ impl Attempt {
             (queue, parts.client.take())
         };
         let reporter = reporter::Reporter::new(Arc::clone(self), Arc::clone(&self.shared), client);
-        tokio::spawn(reporter.run(queue));
+        rainstorm_base::spawn(reporter.run(queue));
     }
 
     /// Starts the tasks. Idempotent.
@@ -245,9 +245,9 @@ impl Attempt {
         let aborts = tasks.into_iter().map(|(task, state)| self.spawn_task(task, state)).collect();
         lock(&self.parts).aborts = aborts;
         self.tasks.close();
-        tokio::spawn(alignment::exchange_watermarks(Arc::clone(self)));
+        rainstorm_base::spawn(alignment::exchange_watermarks(Arc::clone(self)));
         for channel in outgoing {
-            tokio::spawn(Arc::clone(self).send_outgoing(channel));
+            rainstorm_base::spawn(Arc::clone(self).send_outgoing(channel));
         }
     }
 

@@ -267,7 +267,7 @@ impl Reporter {
                 && let Some(client) = self.client.take()
             {
                 // The reader may be slow, and reports must not wait for it.
-                tokio::spawn(async move { client.sender.send(Item::End).await });
+                rainstorm_base::spawn(async move { client.sender.send(Item::End).await });
             }
         }
     }

@@ -165,10 +165,9 @@ impl DeltaChain {
             let prefix = format!("{}merged-", writer.prefix);
             let writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
             let (files, is_first) = (self.files[of.clone()].to_vec(), of.start == 0);
-            let merged =
-                tokio::spawn(
-                    async move { merge_files(&files, Vec::new(), is_first, &writer).await },
-                );
+            let merged = rainstorm_base::spawn(async move {
+                merge_files(&files, Vec::new(), is_first, &writer).await
+            });
             self.compaction =
                 Some(Compaction { of, prefix, merged: AbortOnDropHandle::new(merged) });
         }

@@ -49,7 +49,7 @@ impl Worker {
     #[doc(hidden)]
     pub fn serve_link(&self, connection: Box<dyn Duplex>) {
         let shared = Arc::clone(&self.shared);
-        tokio::spawn(Link::serve(connection, move |header, lane| {
+        rainstorm_base::spawn(Link::serve(connection, move |header, lane| {
             shared.accept_lane(&header, lane);
         }));
     }

@@ -126,7 +126,7 @@ impl Publishing {
         let expiry = clock.instant() + timeout;
         lock(&self.idle).insert(key, (session, expiry));
         let idle = Arc::downgrade(&self.idle);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             clock.sleep_until(expiry).await;
             if let Some(idle) = idle.upgrade() {
                 let mut idle = lock(&idle);

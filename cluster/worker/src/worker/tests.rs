@@ -112,7 +112,7 @@ impl Cluster {
             let (connections, linked) = (accept::open(listener, refusals.clone()), worker.clone());
             let links = Links { own, refusals, serve: move |link| linked.serve_link(link) };
             let server = server.serve_with_incoming(links.among_open(connections));
-            servers.push(tokio::spawn(async move { server.await.unwrap() }));
+            servers.push(rainstorm_base::spawn(async move { server.await.unwrap() }));
             let connection = dial::connection(&address, &Caller::default());
             clients.push(WorkerClient::new(connection.unwrap()));
             peers.push(proto::Peer { worker_id: format!("w{n}"), address });
@@ -187,7 +187,7 @@ impl Cluster {
     ) -> tokio::task::JoinHandle<Result<Vec<RecordBatch>, Status>> {
         let request = proto::ResultsRequest { attempt: Some(id(attempt)) };
         let mut stream = self.clients[0].results(request).await.unwrap().into_inner();
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let mut rows = Vec::new();
             while let Some(event) = stream.message().await? {
                 match event.event.unwrap() {
@@ -695,7 +695,7 @@ async fn a_worker_that_dies_is_named_by_the_one_that_talked_to_it() {
     cluster.snapshots(0).await;
     // To w0 this looks like a crash: the connections close without notice.
     let worker = cluster.workers[1].clone();
-    tokio::spawn(async move { worker.shut_down().await });
+    rainstorm_base::spawn(async move { worker.shut_down().await });
     let (worker, report) = cluster.report(0).await;
     let Report::Failed(failed) = report else { panic!("{report:?}") };
     assert_eq!(worker, "w0");

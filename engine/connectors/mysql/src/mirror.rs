@@ -235,7 +235,7 @@ impl Upstream for Mirror {
         let (included, end) = (snapshot.included.clone(), snapshot.end.to_string());
         let (sender, mut batches) = mpsc::channel(2);
         // The task also reports its end, so that a panic is not taken for the end of the rows.
-        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        let task = AbortOnDropHandle::new(rainstorm_base::spawn(async move {
             let copied = send_rows(snapshot, &table, &range, &sender).await;
             drop(sender.send(copied.map(|()| None)).await);
         }));

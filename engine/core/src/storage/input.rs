@@ -142,7 +142,7 @@ mod pipe {
         // Two readers would each get only some of the rows.
         file.try_lock()?;
         let pipe = ReaderStream::with_capacity(Receiver::from_file(file)?, BLOCK_BYTES);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let send = |block| async { drop(blocks.send(block).await) };
             pipe.take_until(blocks.closed()).for_each(send).await;
         });

@@ -66,7 +66,8 @@ impl ParquetBytes {
             ahead.last = place + 1;
             if let Some(next) = self.expected.get(place + 1).cloned() {
                 let (store, file) = (Arc::clone(&self.store), self.meta.clone());
-                let fetch = tokio::spawn(async move { fetched(&*store, &file, &next).await });
+                let fetch =
+                    rainstorm_base::spawn(async move { fetched(&*store, &file, &next).await });
                 ahead.fetches.insert(place + 1, AbortOnDropHandle::new(fetch));
             }
         }

@@ -78,7 +78,7 @@ impl Indexes {
             let origins =
                 origins.map(|(at, key, file)| (at, self.origin(snapshot, layout, key), file));
             // The runs are finished even if the statement is not.
-            let building = tokio::spawn(build_all(origins.collect()));
+            let building = rainstorm_base::spawn(build_all(origins.collect()));
             if bytes > awaited_bytes {
                 return Err(not_ready(&snapshot.relation));
             }

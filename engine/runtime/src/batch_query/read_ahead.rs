@@ -83,7 +83,7 @@ impl ReadAhead {
 }
 
 fn spawn<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Task<T> {
-    AbortOnDropHandle::new(tokio::spawn(work.in_current_span()))
+    AbortOnDropHandle::new(rainstorm_base::spawn(work.in_current_span()))
 }
 
 /// Waits for a task.

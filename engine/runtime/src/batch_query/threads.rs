@@ -112,7 +112,7 @@ impl QueryThreads {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> AbortOnDropHandle<T> {
-        AbortOnDropHandle::new(self.set.runtime.spawn(work.in_current_span()))
+        AbortOnDropHandle::new(rainstorm_base::spawn_on(&self.set.runtime, work.in_current_span()))
     }
 
     /// Runs a future on these threads.

@@ -130,7 +130,7 @@ impl Child {
             name: function.name.clone(),
             process,
             frames: BufReader::new(frames),
-            output: tokio::spawn(output.in_current_span()),
+            output: rainstorm_base::spawn(output.in_current_span()),
             timeout,
             is_ready: false,
             memory_limit: (options.size(&MEMORY_LIMIT)?.unwrap_or(u64::MAX), limit.to_owned()),

@@ -20,9 +20,9 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_released_task_runs_while_this_one_is_still_busy() {
-        let busy = tokio::spawn(async {
+        let busy = rainstorm_base::spawn(async {
             let (sender, receiver) = std::sync::mpsc::channel();
-            tokio::spawn(async move { sender.send(()) });
+            rainstorm_base::spawn(async move { sender.send(()) });
             release_woken_task();
             receiver.recv_timeout(Duration::from_mins(1))
         });

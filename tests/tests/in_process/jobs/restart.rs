@@ -266,7 +266,7 @@ async fn tasks_move_when_a_worker_leaves() {
     let settings = [("execution.checkpointing.interval", "1 h"), ("parallelism.default", "2")];
     let named = ExecuteRequest { job_name: "moved".into(), ..script(&numbers(2000, 2000)) };
     let (begun, stop) = tokio::sync::oneshot::channel();
-    let leaving = tokio::spawn(async move {
+    let leaving = rainstorm_base::spawn(async move {
         stop.await.expect("the job runs");
         second.drain().await;
         second.stop().await;
@@ -299,7 +299,7 @@ async fn a_job_resumes_by_itself_when_a_worker_is_lost() {
     let settings = [("execution.checkpointing.interval", "100 ms"), ("parallelism.default", "2")];
     let named = with(ExecuteRequest { job_name: "lost".into(), ..script(&text) }, &settings);
     let (checkpointed, stop) = tokio::sync::oneshot::channel();
-    let leaving = tokio::spawn(async move {
+    let leaving = rainstorm_base::spawn(async move {
         stop.await.expect("the job runs");
         second.stop().await;
     });
@@ -356,7 +356,7 @@ async fn another_job_starts_from_a_savepoint() {
     let settings = [("execution.checkpointing.interval", "1 h")];
     let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 2000)) };
     let mut client = testbed.client();
-    let saved = tokio::spawn(async move {
+    let saved = rainstorm_base::spawn(async move {
         let path = loop {
             let request = SavepointRequest { job_id: "first".into() };
             match client.savepoint(request).await {

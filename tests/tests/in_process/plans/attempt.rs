@@ -60,7 +60,7 @@ impl Attempt {
                 memory: Arc::clone(&memory),
                 metrics: Arc::default(),
             };
-            tokio::spawn(task::run(task, reports));
+            rainstorm_base::spawn(task::run(task, reports));
             let source = graph.stage(id.stage).source.as_ref().map(|source| source.id);
             let (tables, splits) = Default::default();
             subtasks.push(Subtask { source, commands, events, tables, splits, has_ended: false });

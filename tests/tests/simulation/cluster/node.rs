@@ -51,7 +51,7 @@ impl Node {
             .add_service(sql::worker_service(current.clone()))
             .add_service(sql::alignment_service(current.clone()))
             .add_service(sql::timeline_service(current));
-        tokio::spawn(serve(services, self.listen(), drop));
+        rainstorm_base::spawn(serve(services, self.listen(), drop));
         let context = Context {
             address: self.member.address.to_string(),
             writer: format!("{}-{}", self.member.uuid, self.member.incarnation),
@@ -99,7 +99,7 @@ impl Node {
             refusals: Refusals::new(self.clock()),
             serve: move |link| worker.serve_link(link),
         };
-        let accept = move |link| drop(tokio::spawn(links.clone().accept(Box::new(link))));
+        let accept = move |link| drop(rainstorm_base::spawn(links.clone().accept(Box::new(link))));
         serve(services, self.listen(), accept).await;
     }
 

@@ -144,7 +144,7 @@ impl Environment for Surroundings {
     }
 
     fn start_thread(&'static self, stack_bytes: usize, work: Box<dyn FnOnce() + Send>) {
-        tokio::spawn(threads::run(self, stack_bytes, work));
+        rainstorm_base::spawn(threads::run(self, stack_bytes, work));
     }
 
     fn wait(&self, poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>) {

@@ -174,7 +174,7 @@ impl Outboxes {
             write_heartbeats(outbox.clone(), run.clone(), self.clock.clone(), self.loss.clone())
         });
         let heartbeats = join_all(heartbeats);
-        let task = tokio::spawn(async move { drop(heartbeats.await) });
+        let task = rainstorm_base::spawn(async move { drop(heartbeats.await) });
         let _ = self.owner.set((run, AbortOnDropHandle::new(task)));
     }
 

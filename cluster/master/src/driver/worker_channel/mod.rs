@@ -113,7 +113,7 @@ impl WorkerChannel {
             }
         }
         // The end of the job does not wait for this.
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             tokio::select! {
                 () = lost.cancelled() => {}
                 _ = self.cancel() => {}
@@ -179,7 +179,7 @@ impl WorkerChannel {
         let Some(results) = self.results.clone().filter(|_| has_results) else { return Ok(None) };
         let request = ResultsRequest { attempt: Some(self.wire_attempt()) };
         let rows = self.client()?.results(request).await?.into_inner();
-        let forwarding = tokio::spawn(forward(rows, results, Arc::clone(&self.job)));
+        let forwarding = rainstorm_base::spawn(forward(rows, results, Arc::clone(&self.job)));
         Ok(Some(AbortOnDropHandle::new(forwarding)))
     }
 

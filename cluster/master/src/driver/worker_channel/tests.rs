@@ -40,7 +40,7 @@ impl Test {
             clock: Arc::new(rainstorm_base::time::SystemClock),
         };
         let (commands, receiver) = mpsc::unbounded_channel();
-        let ended = tokio::spawn(channel.run(receiver));
+        let ended = rainstorm_base::spawn(channel.run(receiver));
         Self { worker, commands, heard, rows, lost, ended }
     }
 

@@ -29,7 +29,7 @@ impl Driver {
             return;
         }
         let (fetched, answers) = (self.peers.fetch(leader), self.answers.clone());
-        self.runtime.spawn(async move {
+        rainstorm_base::spawn_on(&self.runtime, async move {
             let image = fetched.await.map(Box::new);
             if let Some(answers) = answers.upgrade() {
                 // This fails only if the thread has ended.

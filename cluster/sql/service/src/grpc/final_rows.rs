@@ -23,7 +23,7 @@ pub(super) fn with_final_rows(
 ) -> RunEvents {
     // The script has its own queue.
     let (client, receiver) = mpsc::channel(1);
-    tokio::spawn(async move {
+    rainstorm_base::spawn(async move {
         let relay = Relay { request, client };
         let relayed = tokio::select! {
             relayed = relay.run(events) => relayed,

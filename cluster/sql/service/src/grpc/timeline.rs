@@ -108,7 +108,7 @@ impl TimelineClient for RemoteTimeline {
     async fn call(&self, request: Request) -> Result<Reply> {
         let json = serde_json::to_vec(&request).map_err(|it| Error::Internal(it.to_string()))?;
         // A source under backpressure is not polled. Its unread reply would hold up the connection.
-        let asked = tokio::spawn(self.clone().ask(AskRequest { json: json.into() }));
+        let asked = rainstorm_base::spawn(self.clone().ask(AskRequest { json: json.into() }));
         let reply = AbortOnDropHandle::new(asked).await.map_err(|_| Error::Cancelled)?;
         let reply = reply.map_err(|status| Error::External {
             message: format!("cannot read a table or view: {}", describe_failure(&status)),

@@ -30,7 +30,7 @@ pub(super) struct LogQueue {
 impl LogQueue {
     pub(super) fn start(log: Log) -> Self {
         let (log, (requests, queue)) = (Arc::new(log), mpsc::channel(QUEUED_MAX));
-        tokio::spawn(write(Arc::clone(&log), queue));
+        rainstorm_base::spawn(write(Arc::clone(&log), queue));
         Self { log, requests }
     }
 

@@ -173,7 +173,8 @@ impl ScriptPlanner {
             }
             // The commit is never interrupted: the cached catalog must match the stored one.
             let planner = Arc::clone(self);
-            let commit = tokio::spawn(async move { planner.catalog.commit(&base, &catalog).await });
+            let commit =
+                rainstorm_base::spawn(async move { planner.catalog.commit(&base, &catalog).await });
             if commit.await.map_err(|error| Error::Internal(error.to_string()))?? {
                 return Ok(());
             }

@@ -65,7 +65,11 @@ impl ScriptRun {
                 job_id = name, %error,
                 "cannot record that a script has stopped; retrying"
             );
-            tokio::spawn(retry_stop(Arc::clone(&self.scripts), name.to_owned(), id.clone()));
+            rainstorm_base::spawn(retry_stop(
+                Arc::clone(&self.scripts),
+                name.to_owned(),
+                id.clone(),
+            ));
         }
     }
 }

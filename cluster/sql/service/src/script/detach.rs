@@ -55,8 +55,8 @@ impl ScriptRun {
             && self.begins_with_server(&steps);
         // The events of a detached script are discarded.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
-        tokio::spawn(async move { while unread.recv().await.is_some() {} });
-        tokio::spawn(async move { self.conclude(self.steps(steps, &sink).await).await });
+        rainstorm_base::spawn(async move { while unread.recv().await.is_some() {} });
+        rainstorm_base::spawn(async move { self.conclude(self.steps(steps, &sink).await).await });
         send(events, Event::JobStarted(started)).await?;
         if reports_contact {
             scripts.report_first_contact(&name, earlier, events).await?;

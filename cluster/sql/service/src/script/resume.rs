@@ -78,7 +78,7 @@ pub(super) async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     // The events end once the script has started. The list of jobs shows its further progress.
     let (events, mut unread) = mpsc::channel(1);
     let resumed = Resumed { name: name.to_owned(), submission: id };
-    tokio::spawn(Arc::clone(scripts).execute(request, Some(resumed), events));
+    rainstorm_base::spawn(Arc::clone(scripts).execute(request, Some(resumed), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
             && let Some(Event::Failed(failed)) = event.event

@@ -144,7 +144,7 @@ impl Scripts {
 
         // It is taken once the request has reported its outcome.
         let mut unreported = Some((stopped.clone(), Arc::clone(&client)));
-        tokio::spawn(self.until_stopped(
+        rainstorm_base::spawn(self.until_stopped(
             client,
             stopped,
             request,

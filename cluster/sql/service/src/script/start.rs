@@ -54,7 +54,7 @@ impl ScriptRun {
             job.set_scalable(scalable);
         }
         if config.durable && self.replan_inputs.adapts {
-            tokio::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
+            rainstorm_base::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
         }
         let run = JobRun {
             is_named: self.named && config.durable,
@@ -69,7 +69,7 @@ impl ScriptRun {
             resumes: self.is_resumed,
             last_attempt,
         };
-        tokio::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
+        rainstorm_base::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
         Ok(job)
     }
 

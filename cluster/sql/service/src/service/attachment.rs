@@ -32,7 +32,7 @@ impl Session {
         self.protocol = Protocol::Postgres;
         let mut request = ExecuteRequest { session: String::new(), ..self.request("") };
         request.variables.insert(ATTACH_VARIABLE.to_owned(), String::new());
-        let task = tokio::spawn(until_terminated(Arc::clone(&self.leaders), request));
+        let task = rainstorm_base::spawn(until_terminated(Arc::clone(&self.leaders), request));
         let failed = |_| StatementError::new(sql_state::ADMIN_SHUTDOWN, "the server is stopping");
         AbortOnDropHandle::new(task).map(move |ended| ended.unwrap_or_else(failed)).boxed()
     }

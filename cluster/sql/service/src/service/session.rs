@@ -455,7 +455,7 @@ impl Drop for Session {
         };
         let session = std::mem::take(&mut self.name);
         // A leader that misses the call evicts the session in time.
-        runtime.spawn(async move {
+        rainstorm_base::spawn_on(&runtime, async move {
             drop(sessions(&leader).close_session(CloseSessionRequest { session }).await);
         });
     }

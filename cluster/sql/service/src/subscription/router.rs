@@ -118,7 +118,9 @@ impl Router {
             state: Mutex::new(State { position: follower.frontier(), ..State::default() }),
         });
         let task = CancellationToken::new();
-        tokio::spawn(task.clone().run_until_cancelled_owned(Arc::clone(&table).follow(follower)));
+        rainstorm_base::spawn(
+            task.clone().run_until_cancelled_owned(Arc::clone(&table).follow(follower)),
+        );
         Ok(Arc::new(Self { url: relation.url().to_owned(), table, _task: task.drop_guard() }))
     }
 }

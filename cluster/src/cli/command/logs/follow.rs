@@ -57,7 +57,7 @@ impl Follower {
         let known = self.nodes.entry(uuid);
         let known = known.or_insert(Followed { name, next, is_connected: true, is_over: false });
         (known.is_connected, known.next) = (true, known.next.max(next));
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             while let Some(answer) = source.answers.recv().await {
                 if sender.send((uuid, Some(answer))).await.is_err() {
                     return;

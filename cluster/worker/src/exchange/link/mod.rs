@@ -64,7 +64,7 @@ impl Link {
     ) -> Arc<Self> {
         let (link, queue) = Self::new();
         let lanes = Arc::clone(&link.lanes);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             let run = async { run(connect.await?, queue, &lanes, |_, _| {}).await };
             fail(&lanes, run.await);
         });

@@ -28,7 +28,16 @@ fn rows(count: i64, width: usize) -> Batch {
 fn start_sending(link: &Arc<Link>) -> (Sender, JoinHandle<Result<()>>) {
     let ((sender, messages), lane) = (channel(1), link.open_lane(ExchangeHeader::default()));
     let encoder = Encoder::new(&rows(0, 0).schema(), Retract).unwrap();
-    (sender, tokio::spawn(send_lane(lane, messages, encoder, Duration::ZERO, "send".to_owned())))
+    (
+        sender,
+        rainstorm_base::spawn(send_lane(
+            lane,
+            messages,
+            encoder,
+            Duration::ZERO,
+            "send".to_owned(),
+        )),
+    )
 }
 
 /// Serves a link. Returns the receiver and the outcome of each of its channels.
@@ -37,11 +46,11 @@ fn serve(
     capacity_bytes: usize,
 ) -> mpsc::UnboundedReceiver<(Receiver, JoinHandle<Result<()>>)> {
     let (found, channels) = mpsc::unbounded_channel();
-    tokio::spawn(Link::serve(Box::new(connection), move |_, mut lane| {
+    rainstorm_base::spawn(Link::serve(Box::new(connection), move |_, mut lane| {
         let ((sender, receiver), schema) = (channel(capacity_bytes), rows(0, 0).schema());
         let decoder = Decoder::new(&schema, Retract);
         let receive = async move { receive_lane(&mut lane, sender, decoder, String::new()).await };
-        found.send((receiver, tokio::spawn(receive))).unwrap();
+        found.send((receiver, rainstorm_base::spawn(receive))).unwrap();
     }));
     channels
 }
@@ -111,7 +120,7 @@ async fn a_silent_worker_is_unreachable_but_an_idle_one_is_not() {
 #[tokio::test]
 async fn the_reason_of_a_refusal_reaches_the_sender() {
     let (near, far) = tokio::io::duplex(4096);
-    tokio::spawn(Link::serve(Box::new(far), |_, lane| lane.refuse("no such attempt")));
+    rainstorm_base::spawn(Link::serve(Box::new(far), |_, lane| lane.refuse("no such attempt")));
     let (_sender, sent) = start_sending(&connect(near));
     assert_eq!(sent.await.unwrap().unwrap_err().causes(), ["no such attempt"]);
 }

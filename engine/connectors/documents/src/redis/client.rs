@@ -73,7 +73,7 @@ impl Client {
         Ok(Self {
             server: server.to_owned(),
             connection,
-            _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
+            _driver: AbortOnDropHandle::new(rainstorm_base::spawn(driver)),
         })
     }
 

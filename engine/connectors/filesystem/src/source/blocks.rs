@@ -265,7 +265,7 @@ impl FileBlocks {
         }
         if self.root.is_remote() && !is_first && self.next < self.end {
             let mut file = self.clone();
-            let fetch = tokio::spawn(async move { Ok((file.fetch().await?, file)) });
+            let fetch = rainstorm_base::spawn(async move { Ok((file.fetch().await?, file)) });
             *ahead = Some(AbortOnDropHandle::new(fetch));
         }
         Ok(block)

@@ -176,7 +176,7 @@ impl ScanReader {
             self.position.files.iter().take(FILES_AHEAD).skip(self.opening.len()).cloned()
         {
             let (deletes, selection) = (Arc::clone(&self.deletes), Arc::clone(&self.selection));
-            self.opening.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
+            self.opening.push_back(AbortOnDropHandle::new(rainstorm_base::spawn(async move {
                 let live = deletes.live_rows(&task).await?;
                 let mut file = selection.open(&deletes.table, &task.file, live, portion).await?;
                 let first = file.next().await?;

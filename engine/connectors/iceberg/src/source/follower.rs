@@ -297,7 +297,7 @@ impl SourceReader for FollowerReader {
     fn add(&mut self, split: &Split) -> Result<()> {
         let (follower, position) = (self.follower.clone(), FollowerPosition::of(split)?);
         let (sender, events) = mpsc::channel(BATCHES_AHEAD);
-        let task = tokio::spawn(async move {
+        let task = rainstorm_base::spawn(async move {
             if let Err(error) = follower.follow(position, &sender).await {
                 let _ = sender.send(Event::Failed(error)).await;
             }

@@ -64,9 +64,9 @@ impl Mock {
             ..State::default()
         }));
         let shared = Arc::clone(&state);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, Arc::clone(&shared)));
+                rainstorm_base::spawn(serve(stream, Arc::clone(&shared)));
             }
         });
         let mut lake = Lake::new().with("uri", &address);

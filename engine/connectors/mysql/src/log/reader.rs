@@ -57,7 +57,7 @@ impl Follower {
         let all = (0..tables.len()).collect();
         let interpreter = Interpreter::new(settings.clone(), position, tables, has_history);
         let mut reader = Reader { server: server.clone(), settings, interpreter, sender, obstacle };
-        let task = tokio::spawn(async move {
+        let task = rainstorm_base::spawn(async move {
             let Err(stop) = Box::pin(reader.read(connection, &known, &all)).await;
             reader.finish(stop).await;
         });

@@ -52,7 +52,8 @@ impl SourceReader for LogReader {
         let (pieces, received) = mpsc::channel(PIECES_AHEAD);
         let (database, obstacle) = (Arc::clone(&self.database), Arc::clone(&self.obstacle));
         let session = Session::new(database, self.position.clone(), obstacle, pieces);
-        self.running = Some((received, AbortOnDropHandle::new(tokio::spawn(session.run()))));
+        self.running =
+            Some((received, AbortOnDropHandle::new(rainstorm_base::spawn(session.run()))));
         // No checkpoint precedes the end of the snapshot, so no view shows a part of it. None
         // precedes the checks of a job that resumes either, so a view that fails them never looks fresh.
         self.is_at_position = false;

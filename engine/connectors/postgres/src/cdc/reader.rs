@@ -55,7 +55,8 @@ impl SourceReader for LogReader {
             Arc::clone(&self.feedback),
             pieces,
         );
-        self.running = Some((received, AbortOnDropHandle::new(tokio::spawn(session.run()))));
+        self.running =
+            Some((received, AbortOnDropHandle::new(rainstorm_base::spawn(session.run()))));
         // No checkpoint precedes the end of the snapshot, so no view shows a part of it. None
         // precedes the checks of a job that resumes either, so a view that fails them never looks fresh.
         self.is_at_position = false;

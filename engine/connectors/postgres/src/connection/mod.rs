@@ -137,7 +137,7 @@ impl Server {
         let opened = self.within(limit, Box::pin(open)).await;
         let (client, driver) = opened.during(format_args!("connect to PostgreSQL at {self}"))?;
         // The client reports that the connection has ended.
-        let driver = tokio::spawn(async move { drop(driver.await) });
+        let driver = rainstorm_base::spawn(async move { drop(driver.await) });
         Ok(Connection { client, _driver: AbortOnDropHandle::new(driver) })
     }
 

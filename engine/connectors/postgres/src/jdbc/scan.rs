@@ -142,7 +142,7 @@ impl SplitEnumerator for Scan {
         let ((requests, requested), (fetched, fetches)) =
             (mpsc::unbounded_channel(), mpsc::channel(2));
         let selection = Arc::clone(&self.selection);
-        let task = tokio::spawn(async move {
+        let task = rainstorm_base::spawn(async move {
             if let Err(error) =
                 fetch(&selection, requested, &fetched).await.during(action(&selection))
             {

@@ -101,7 +101,7 @@ impl Stager {
         let (staging, name) = (self.staging.clone(), self.staged.file_name(self.staged.chunks));
         self.staged.chunks += 1;
         self.staged_bytes += file.len() as u64;
-        let upload = tokio::spawn(async move { staging.write(&name, file.into()).await });
+        let upload = rainstorm_base::spawn(async move { staging.write(&name, file.into()).await });
         self.upload = Some(AbortOnDropHandle::new(upload));
         Ok(())
     }

@@ -100,9 +100,9 @@ async fn every_sender_of_a_full_channel_gets_its_turn() {
     let mut receiver = channel.receiver(0, None);
     for (index, mut sender) in (0..8).map(|index| (index, channel.sender(index))) {
         let batch = rows([index as i64]);
-        tokio::spawn(
-            async move { while sender.send(Message::Data(batch.clone())).await.is_ok() {} },
-        );
+        rainstorm_base::spawn(async move {
+            while sender.send(Message::Data(batch.clone())).await.is_ok() {}
+        });
     }
     let mut counts = [0; 8];
     for _ in 0..800 {

@@ -93,7 +93,7 @@ impl Requests {
                 }
                 _ => continue,
             };
-            let server = AbortOnDropHandle::new(tokio::spawn(server.in_current_span()));
+            let server = AbortOnDropHandle::new(rainstorm_base::spawn(server.in_current_span()));
             queues
                 .insert(index, Queue { requests, answers, rows: VecDeque::new(), figures, server });
         }

@@ -254,7 +254,7 @@ impl Job {
                 metrics: Arc::default(),
             };
             let (sources, reports) = (Arc::clone(&job.sources), events.0);
-            tokio::spawn(async move { run_with(task, &sources, reports).await });
+            rainstorm_base::spawn(async move { run_with(task, &sources, reports).await });
             job.commands.push(commands.0);
             job.events.push(events.1);
         }

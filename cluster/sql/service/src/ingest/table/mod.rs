@@ -76,7 +76,7 @@ impl Ingest {
             let lock = key.key ^ hash(settings.url.as_bytes());
             let running = self.running_keys.lock(vec![lock as u64]).await;
             // The key must be noted after the commit, even if the client disconnects.
-            let task = tokio::spawn(async move {
+            let task = rainstorm_base::spawn(async move {
                 let _running = running;
                 Box::pin(insert_once(scripts, posted, &log, &settings, key)).await
             });

@@ -63,7 +63,7 @@ impl Pipelines {
 
     /// Runs a task until the master stops leading.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.stopped.clone().run_until_cancelled_owned(task));
+        rainstorm_base::spawn(self.stopped.clone().run_until_cancelled_owned(task));
     }
 
     /// Stores the errors and warnings of the pipelines, from now on.

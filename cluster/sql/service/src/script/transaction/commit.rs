@@ -182,7 +182,7 @@ async fn commit_definitions(
             Arc::clone(&own.base),
         );
         // The commit is never interrupted: the cached catalog must match the stored one.
-        let commit = tokio::spawn(async move {
+        let commit = rainstorm_base::spawn(async move {
             let _locks = others.guard.clone();
             let committed = planner.catalog.commit_with(&base, &catalog, others).boxed().await;
             alterations.note(altered);

@@ -125,7 +125,7 @@ impl Transactions {
         let transaction = Arc::new(transaction);
         let (current, open) = (Current::enter(&transaction), Arc::downgrade(&self.open));
         lock(&self.open).insert(id.clone(), transaction);
-        tokio::spawn(async move {
+        rainstorm_base::spawn(async move {
             loop {
                 let activity = *changes.borrow_and_update();
                 let timeout = activity.idle_timeout.filter(|_| activity.running == 0);

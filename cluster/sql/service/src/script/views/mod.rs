@@ -176,7 +176,7 @@ impl Pipelines {
             let planner = Arc::clone(&self.planner);
             let commit = async move { planner.catalog.commit(&base, &catalog).await };
             let internal = |error: tokio::task::JoinError| Error::Internal(error.to_string());
-            if record == before || tokio::spawn(commit).await.map_err(internal)?? {
+            if record == before || rainstorm_base::spawn(commit).await.map_err(internal)?? {
                 return Ok(record);
             }
         }

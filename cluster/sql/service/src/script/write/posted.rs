@@ -90,7 +90,7 @@ impl Scripts {
     /// Commits the rows together with their receipt, and returns the timestamp.
     pub(crate) async fn insert_posted(self: Arc<Self>, posted: Posted) -> Result<Timestamp, Stop> {
         let (events, mut unread) = mpsc::channel(1);
-        tokio::spawn(async move { while unread.recv().await.is_some() {} });
+        rainstorm_base::spawn(async move { while unread.recv().await.is_some() {} });
         let snapshot = self.planner.catalog.snapshot().await?;
         let mut request = posted.request(snapshot.catalog.split(&posted.table.name));
         let _client = self.sessions.clients.sender_of(&mut request);

@@ -98,7 +98,7 @@ pub(super) async fn follow(
         has_history,
         sender,
     };
-    let task = tokio::spawn(async move {
+    let task = rainstorm_base::spawn(async move {
         if let Err(error) = Box::pin(session.run(replication, tables)).await {
             drop(session.sender.send(Err(error)).await);
         }

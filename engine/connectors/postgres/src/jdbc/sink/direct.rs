@@ -54,10 +54,9 @@ pub(super) struct Direct {
 impl Direct {
     pub(super) fn start(table: Arc<SinkTable>, buffering: Buffering) -> Self {
         let (requests, received) = mpsc::channel(RECORDS_AHEAD);
-        let task =
-            tokio::spawn(
-                async move { serve(&table, buffering, received).await.during(table.action()) },
-            );
+        let task = rainstorm_base::spawn(async move {
+            serve(&table, buffering, received).await.during(table.action())
+        });
         Self {
             requests,
             task: AbortOnDropHandle::new(task),

@@ -68,7 +68,7 @@ impl Pipeline {
             }
         }
         let (table, retries) = (Arc::clone(&self.table), self.retries);
-        let task = tokio::spawn(async move {
+        let task = rainstorm_base::spawn(async move {
             if let Some(sent) = sent {
                 match commit(sent).await {
                     // This early attempt does not count as a retry.

@@ -120,7 +120,7 @@ impl Case {
     fn of_graph(graph: JobGraph, split: SplitState) -> Self {
         let clock = Arc::new(SimulatedClock::new(0));
         let (task, receiver, commands) = task(graph, split, &clock, 1);
-        tokio::spawn(run(task, mpsc::unbounded_channel().0));
+        rainstorm_base::spawn(run(task, mpsc::unbounded_channel().0));
         Self { clock, receiver, _commands: commands }
     }
 
@@ -251,7 +251,7 @@ async fn a_barrier_overtakes_rows_that_a_join_has_put_off() {
         senders.push(sender);
     }
     commands.send(TaskCommand::Checkpoint(Epoch(1))).unwrap();
-    tokio::spawn(run(task, mpsc::unbounded_channel().0));
+    rainstorm_base::spawn(run(task, mpsc::unbounded_channel().0));
     let (mut rows, mut before_barrier) = (0, None);
     while rows < 1024 * 2096 {
         match output.recv().await.unwrap() {
