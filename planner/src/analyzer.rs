@@ -24,6 +24,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::analyzer::Analyzer;
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::TO_COARSER;
 
 use crate::bind::{PinnedExpression, StagedExpression};
@@ -170,7 +171,7 @@ pub(crate) fn seal_pinned(
         })
     };
     // Schemas are recomputed when the literals get their types.
-    Ok(plan.rewrite_up(|node| node.map_expressions(|expr| expr.rewrite_up(typed)))?.data)
+    Ok(plan.rewrite_up(|node| node.replace_expressions(|expr| expr.rewrite_up(typed)))?.data)
 }
 
 /// Replaces what [`seal_pinned`] has hidden with its analyzed plan or expression.
@@ -212,7 +213,7 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
         })
     };
     // Schemas are recomputed when the literals get their types.
-    Ok(plan.rewrite_up(|node| node.map_expressions(|expr| expr.rewrite_up(typed)))?.data)
+    Ok(plan.rewrite_up(|node| node.replace_expressions(|expr| expr.rewrite_up(typed)))?.data)
 }
 
 /// Coerces the types of a prepared plan, and adds overflow checks to its arithmetic.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::{NamePreserver, unnormalize_col};
 use datafusion::logical_expr::utils::split_conjunction;
@@ -15,6 +15,7 @@ use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::graph::{BatchQuery, QueryTable};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::TimestampMs;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::indexed::{Arguments, Node, is_shallow};
 use crate::lower::physical;
@@ -116,14 +117,14 @@ fn note_relations(query: &BatchQuery, relations: &mut Vec<Arc<Definition>>) -> b
     let transients =
         [Transient::Existing, Transient::Proposed, Transient::Affected].map(Transient::url);
     let mut count = 0;
-    let walked = query.plan.apply_with_subqueries(|node| {
+    let walked = query.plan.walk_with_subqueries(|node| {
         count += 1;
         let LogicalPlan::TableScan(scan) = node else {
             let is_small = |expr: &Expr| next(is_shallow(expr, EXPRESSION_LEVELS));
             return if count > OPERATORS_MAX {
                 next(false)
             } else {
-                node.apply_expressions(is_small)
+                node.walk_expressions(is_small)
             };
         };
         let Some(spec) = QueryTable::spec_of(&scan.source) else { return next(false) };
@@ -149,9 +150,9 @@ fn bound(query: &Arc<BatchQuery>, arguments: &Arguments) -> Result<Arc<BatchQuer
         let value = arguments.value_of(&part).map(|value| Expr::Literal(value.clone(), None));
         Ok(value.map_or_else(|| Transformed::no(part), Transformed::yes))
     };
-    let plan = LogicalPlan::clone(&query.plan).transform_up_with_subqueries(|node| {
+    let plan = LogicalPlan::clone(&query.plan).replace_up_with_subqueries(|node| {
         let names = NamePreserver::new(&node);
-        let mut node = node.map_expressions(|expr| {
+        let mut node = node.replace_expressions(|expr| {
             let name = names.save(&expr);
             Ok(expr.transform_up(bind)?.update_data(|expr| name.restore(expr)))
         })?;

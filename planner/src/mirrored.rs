@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, DFSchema, DFSchemaRef, ScalarValue};
 use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, SortExpr, TableScan,
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 use rainstorm_catalog::{CatalogTable, Namespace};
 use rainstorm_core::connector::upstream::{ColumnDetails, Comparison, Mismatch};
 use rainstorm_core::postgres::uuid::canonical_uuid;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::privileges::is_visible;
 use crate::walk::{any_node, parts_of};

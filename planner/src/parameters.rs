@@ -9,12 +9,13 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan};
 use rainstorm_core::time::TimestampMs;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::indexed::{Arguments, Expression};
 use crate::prepared::shape::Shape;
@@ -107,13 +108,13 @@ pub(crate) fn with_parameters(plan: &LogicalPlan) -> Result<Option<LogicalPlan>>
                 (_, other) => Transformed::no(other),
             })
         };
-        let own = plan.clone().transform_up_with_subqueries(|node| {
-            node.map_expressions(|it| it.transform_up(with_own))
+        let own = plan.clone().replace_up_with_subqueries(|node| {
+            node.replace_expressions(|it| it.transform_up(with_own))
         })?;
         *has_differed |= plans.pop_front() != Some(own.data);
-        let generic = plan.clone().transform_up_with_subqueries(|node| {
+        let generic = plan.clone().replace_up_with_subqueries(|node| {
             let names = NamePreserver::new(&node);
-            node.map_expressions(|expr| {
+            node.replace_expressions(|expr| {
                 let name = names.save(&expr);
                 let replaced = expr.transform_down(|part| parameters.replace(part, values))?;
                 Ok(replaced.update_data(|expr| name.restore(expr)))

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
 use rainstorm_core::python::PythonFunction;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, unsupported};
@@ -85,8 +86,8 @@ pub(crate) fn first_call(expr: &Expr) -> Option<&PythonCall> {
 /// Returns the Python functions that a plan calls, with repeats.
 pub(crate) fn called_functions(plan: &LogicalPlan) -> Result<Vec<Arc<PythonFunction>>> {
     let mut functions = Vec::new();
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
+    plan.walk_with_subqueries(|node| {
+        node.walk_expressions(|expr| {
             expr.apply(|part| {
                 functions.extend(PythonCall::of(part).map(|(call, _)| Arc::clone(&call.function)));
                 Ok(TreeNodeRecursion::Continue)

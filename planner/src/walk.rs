@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use crate::visit::Rewrite;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ExprSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 /// A rule for a plan node. It runs after the node's inputs are rewritten, and before its
 /// expressions.
@@ -49,7 +50,7 @@ pub(crate) fn with_outer_types(
 ) -> Result<LogicalPlan> {
     let told = plan.rewrite_down(|node| {
         let outer = merge_schema(&node.inputs());
-        node.map_subqueries(|subquery| of_subquery(subquery, &outer, version))
+        node.replace_subqueries(|subquery| of_subquery(subquery, &outer, version))
     })?;
     if !told.transformed {
         return Ok(told.data);
@@ -76,7 +77,7 @@ fn of_subquery(
             _ => Transformed::no(part),
         })
     };
-    plan.rewrite_down(|node| node.map_expressions(|expr| expr.rewrite_up(of_part)))
+    plan.rewrite_down(|node| node.replace_expressions(|expr| expr.rewrite_up(of_part)))
 }
 
 /// Applies a rule to each top-level expression of a node. Columns keep their names.
@@ -92,7 +93,7 @@ pub(crate) fn each_expression(
         plan => merge_schema(&plan.inputs()),
     };
     let preserver = NamePreserver::new(&plan);
-    plan.map_expressions(|expr| {
+    plan.replace_expressions(|expr| {
         if matches!(expr, Expr::Column(_) | Expr::Literal(..)) {
             return Ok(Transformed::no(expr));
         }
@@ -123,7 +124,7 @@ pub(crate) fn with_parts_joined(
         _ => return Ok(Transformed::no(plan)),
     });
     let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
-    let rewritten = plan.map_expressions(|expr| {
+    let rewritten = plan.replace_expressions(|expr| {
         if !expr.exists(|part| Ok(is_subquery(part)))? {
             return Ok(Transformed::no(expr));
         }
@@ -154,7 +155,7 @@ pub(crate) fn any_node(
     plan: &LogicalPlan,
     mut is_meant: impl FnMut(&LogicalPlan) -> Result<bool>,
 ) -> Result<bool> {
-    let walked = plan.apply_with_subqueries(|node| is_meant(node).map(stop_if))?;
+    let walked = plan.walk_with_subqueries(|node| is_meant(node).map(stop_if))?;
     Ok(walked == TreeNodeRecursion::Stop)
 }
 
@@ -163,7 +164,7 @@ pub(crate) fn any_expression(
     node: &LogicalPlan,
     mut is_meant: impl FnMut(&Expr) -> Result<bool>,
 ) -> Result<bool> {
-    let walked = node.apply_expressions(|expr| is_meant(expr).map(stop_if))?;
+    let walked = node.walk_expressions(|expr| is_meant(expr).map(stop_if))?;
     Ok(walked == TreeNodeRecursion::Stop)
 }
 

@@ -3,6 +3,7 @@
 //! The modules, in the order in which data flows through them:
 //!
 //! - [`graph`]: the job graph and the spec of each operator
+//! - `traverse`: traversals of DataFusion's plans and expressions
 //! - `delta_join`: the joins of a graph that read indexes and store nothing
 //! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
 //! - `python`, `permissions`: Python functions, and what the operator of a node allows
@@ -42,6 +43,8 @@ pub mod storage;
 #[doc(hidden)]
 pub mod testing;
 pub mod time;
+#[doc(hidden)]
+pub mod traverse;
 pub mod wording;
 #[doc(hidden)]
 pub mod work;

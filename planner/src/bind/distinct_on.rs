@@ -20,6 +20,7 @@ use datafusion::logical_expr::{
     WindowFunctionDefinition, lit,
 };
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::Registry;
 use sqlparser::ast::{
     self, Expr as SqlExpr, OrderByKind, Query, SelectItem, SetExpr, Spanned, Value, VisitorMut,
@@ -156,7 +157,7 @@ pub(super) fn rewrite(
 
 fn is_bounded(plan: &LogicalPlan) -> Result<bool> {
     let mut bounded = true;
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = CatalogTable::definition_of(&scan.source)
         {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use datafusion::common::TableReference;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
@@ -12,6 +12,7 @@ use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::CatalogTable;
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::Traverse as _;
 use sqlparser::ast::TableFactor;
 
 use crate::hint;

@@ -6,13 +6,14 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Projection, Sort, SortExpr, Window, ident,
 };
 use rainstorm_core::graph::is_order_sensitive;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::stream::{Pinned, node_of};
 use crate::visit::Rewrite as _;

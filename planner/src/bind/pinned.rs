@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, not_impl_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
@@ -24,6 +24,7 @@ use datafusion::logical_expr::{
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::syntax::pin::{Pin, callers_argument};
 use rainstorm_core::graph::hash_of;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{Registry, argument_column, call_number, is_non_deterministic};
 use sqlparser::ast::{Expr as SqlExpr, FunctionArguments, Ident, VisitMut, VisitorMut};
 use sqlparser::tokenizer::Span;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::ast::{Expr as SqlExpr, Spanned, TableFactor, TableVersion};
 
 use crate::error::{fail, unsupported};
@@ -68,7 +69,7 @@ fn time_name(time: &SqlExpr) -> Result<String> {
 /// reads versions.
 pub(super) fn versioned_tables(plan: &LogicalPlan) -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         let LogicalPlan::Join(join) = node else { return Ok(TreeNodeRecursion::Continue) };
         if version_time(join)?.is_none() {
             return Ok(TreeNodeRecursion::Continue);

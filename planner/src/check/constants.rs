@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Schema};
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::context::ExecutionProps;
@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::aggregate::LoweredAggregateBuilder;
 use datafusion::physical_expr::create_physical_expr;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::{MAX_LENGTH, SIMILAR_TO};
 use sqlparser::tokenizer::Span;
 
@@ -133,7 +134,7 @@ fn harmless(function: &str, data_type: &DataType) -> Result<ScalarValue> {
 /// Creates the accumulator of every aggregate, which validates its constant arguments.
 pub(crate) fn check_aggregate_constants(plan: &LogicalPlan) -> Result<()> {
     let (props, planning) = (ExecutionProps::new(), PhysicalPlanningContext::default());
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         let LogicalPlan::Aggregate(Aggregate { input, aggr_expr, .. }) = node else {
             return Ok(TreeNodeRecursion::Continue);
         };

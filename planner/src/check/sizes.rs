@@ -6,11 +6,12 @@
 use std::cell::Cell;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator};
 use rainstorm_core::memory::generated::reserve_constants;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{
     CHECKED_CONCAT, checked_concat, has_size_limit, sql_name, with_size_limit,
 };

@@ -6,6 +6,7 @@
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_core::traverse::TraversePlan as _;
 
 use super::over_limit::over_limit;
 
@@ -36,7 +37,7 @@ fn visits(node: &LogicalPlan) -> usize {
 fn subquery_visits(node: &LogicalPlan) -> usize {
     let mut count = 0_usize;
     // The visitor does not fail.
-    let _ = node.apply_subqueries(|subquery| {
+    let _ = node.walk_subqueries(|subquery| {
         let inside = subquery.inputs().into_iter().map(visits).fold(0, usize::saturating_add);
         count = count.saturating_add(inside.saturating_mul(2));
         Ok(TreeNodeRecursion::Continue)

@@ -6,7 +6,7 @@ use arrow::array::timezone::Tz;
 use arrow::compute::can_cast_types;
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::InSubquery;
 use datafusion::logical_expr::utils::merge_schema;
@@ -15,6 +15,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{Optimizer, OptimizerContext};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_core::wording::type_sql;
 use rainstorm_functions::is_own_cast;
 use rainstorm_functions::sql_name;
@@ -61,9 +62,9 @@ fn each_expression(
     plan: &LogicalPlan,
     mut look: impl FnMut(&Expr, &DFSchema) -> Result<()>,
 ) -> Result<()> {
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
-        node.apply_expressions(|expr| {
+        node.walk_expressions(|expr| {
             look(expr, &schema)?;
             Ok(TreeNodeRecursion::Continue)
         })

@@ -11,7 +11,7 @@
 //! and <https://github.com/apache/datafusion/issues/24614>.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
@@ -20,6 +20,7 @@ use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, when,
 };
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::{
     Arithmetic, CHECKED_CHAIN, Conversion, DecimalRules, EQUAL_NANS, LINK, Registry,
     chain_operators, operators_of_chain,
@@ -51,7 +52,7 @@ pub(crate) fn check_overflow(
 
 /// Turns the checked functions in a node back into operators, for EXPLAIN.
 pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let written = plan.map_expressions(|expr| {
+    let written = plan.replace_expressions(|expr| {
         expr.rewrite_up(|expr| {
             if let Some(cast) = Conversion::written(&expr) {
                 return Ok(Transformed::yes(cast));

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{InSubquery, SetComparison};
@@ -25,6 +25,7 @@ use datafusion::logical_expr::{
     Projection, Subquery, Values,
 };
 use rainstorm_core::time::{instant_type, is_instant};
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{Registry, renamed};
 
 use super::row_casts::cast_by_position;

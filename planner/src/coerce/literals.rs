@@ -2,12 +2,13 @@
 //! BIGINT.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Values};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
@@ -38,7 +39,7 @@ pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> 
                 let name = preserver.save(&expr);
                 Ok(narrow_literals(expr)?.update_data(|expr| name.restore(expr)))
             };
-            let node = node.map_expressions(|expr| match expr {
+            let node = node.replace_expressions(|expr| match expr {
                 // Each of its expressions is an output column.
                 Expr::GroupingSet(_) => expr.map_children(named),
                 expr => named(expr),

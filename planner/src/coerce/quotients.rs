@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
@@ -22,6 +22,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Distinct, Expr, ExprSchemable, LogicalPlan, Operator, Projection, cast,
 };
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{DecimalRules, LINK, aggregate_name, sql_name};
 
 use super::common_type::{digits, unify_operand_types};

@@ -5,12 +5,13 @@
 //! above.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, ExprSchema};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Aggregate, Expr, Filter, LogicalPlan, Projection, cast};
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{Registry, WIDE_SUM, sql_name};
 
 use crate::visit::Rewrite;

@@ -9,6 +9,7 @@ use rainstorm_catalog::{
     ViewDefinition, possible_dependents,
 };
 use rainstorm_core::connector::{Connector, connectors};
+use rainstorm_core::traverse::TraversePlan as _;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -220,7 +221,7 @@ fn layers(session: &Session) -> [&Catalog; 2] {
 /// Returns the outer columns of a plan's subqueries, and the columns in the conditions of its joins.
 fn linking_columns(plan: &LogicalPlan) -> datafusion::error::Result<Vec<String>> {
     let mut names = Vec::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         for part in node.expressions().iter().flat_map(parts_of) {
             if let (Expr::OuterReferenceColumn(_, column), _)
             | (Expr::Column(column), LogicalPlan::Join(_)) = (part, node)

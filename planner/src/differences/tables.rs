@@ -6,6 +6,7 @@ use datafusion::logical_expr::{
     Expr, LogicalPlan, Window, WindowFrameUnits, WindowFunctionDefinition,
 };
 use rainstorm_catalog::{CatalogTable, Column, TableDefinition};
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::sql_name;
 use sqlparser::tokenizer::Span;
 
@@ -51,7 +52,7 @@ pub(super) fn of_insert(context: QueryContext<'_>, insert: &Insert) -> Vec<Diffe
 /// Returns the differences in how a bound query reads and orders its tables.
 pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<Difference> {
     let mut found = Vec::new();
-    let _ = plan.apply_with_subqueries(|node| {
+    let _ = plan.walk_with_subqueries(|node| {
         match node {
             LogicalPlan::TableScan(scan) => {
                 found.extend(

@@ -2,9 +2,9 @@
 
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr as BoundExpr;
 pub(crate) use rainstorm_catalog::syntax::print::expression_sql;
+use rainstorm_core::traverse::Traverse as _;
 use sqlparser::ast::{Expr, Spanned};
 
 use crate::analyzer::analyze_expression;

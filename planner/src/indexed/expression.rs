@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::error::Result as DataFusionResult;
 use datafusion::execution::context::ExecutionProps;
@@ -15,6 +15,7 @@ use datafusion::physical_expr::{PhysicalExpr, create_physical_expr, expressions}
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::memory::generated;
 use rainstorm_core::time::TimestampMs;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::{is_current_time, with_current_time};
 

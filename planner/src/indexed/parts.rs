@@ -11,6 +11,7 @@ use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{LogicalPlan, TableScanBuilder};
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::graph::{BatchQuery, QueryTable};
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_core::{Error, Result};
 
 use super::compile::{LEVELS, compile, listing};
@@ -34,7 +35,7 @@ pub struct IndexedPart {
 pub fn indexed_parts(query: &BatchQuery, is_shown: bool) -> Vec<IndexedPart> {
     let (mut parts, mut position) = (Vec::new(), 0);
     // The visitor does not fail.
-    let _ = query.plan.apply_with_subqueries(|plan| {
+    let _ = query.plan.walk_with_subqueries(|plan| {
         let only_renames =
             matches!(plan, LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_));
         let node = match position {
@@ -63,7 +64,7 @@ fn size(plan: &LogicalPlan) -> usize {
 /// `Compute` if rows do not have the types of their part.
 pub fn with_rows(query: &BatchQuery, rows: &BTreeMap<usize, RecordBatch>) -> Result<BatchQuery> {
     let mut position = 0;
-    let plan = LogicalPlan::clone(&query.plan).transform_down_with_subqueries(|plan| {
+    let plan = LogicalPlan::clone(&query.plan).replace_down_with_subqueries(|plan| {
         let Some(rows) = rows.get(&position) else {
             position += 1;
             return Ok(Transformed::no(plan));
@@ -79,7 +80,7 @@ pub fn with_rows(query: &BatchQuery, rows: &BTreeMap<usize, RecordBatch>) -> Res
 pub fn scanned_rows(query: &BatchQuery, rows_of: impl Fn(&str) -> Option<u64>) -> Option<u64> {
     let mut sum = Some(0);
     // The visitor does not fail.
-    let _ = query.plan.apply_with_subqueries(|plan| {
+    let _ = query.plan.walk_with_subqueries(|plan| {
         let rows = match plan {
             LogicalPlan::TableScan(scan) => match QueryTable::spec_of(&scan.source) {
                 Some(spec) => spec.options.get("path").and_then(|url| rows_of(url)),

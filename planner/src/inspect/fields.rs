@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
+use rainstorm_core::traverse::Traverse as _;
 
 /// Returns the path of names if an expression is a column or a nested field of a column.
 pub(crate) fn leaf(expr: &Expr) -> Option<Vec<String>> {

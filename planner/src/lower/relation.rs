@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, FieldRef, IntervalMonthDayNano, SchemaRef};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue, internal_datafusion_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Operator, ident};
@@ -12,6 +11,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, binary, lit};
 use rainstorm_core::graph::{OperatorSpec, Window, WindowSpec};
 use rainstorm_core::time::Zone;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::at_time_zone;
 
 use super::expr::{condition, physical, renumber};

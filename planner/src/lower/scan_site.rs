@@ -7,12 +7,13 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::reads_same_rows;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::{Measure, enforces, leaf};
 use crate::rewrite::Inlined;

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::common::internal_err;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use rainstorm_core::graph::{
     Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, Stage,
 };
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{OperatorId, StageId};
 
 use super::flow::{Distribution, FlowId, FlowKind, FlowNode, Port};

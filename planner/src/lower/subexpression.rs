@@ -7,11 +7,12 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use datafusion::common::cse::HashNode;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Case, Expr, Operator};
 
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::wording::{expression_sql, operand_sql, written_sql};
 
 use super::expr::physical;

@@ -129,8 +129,9 @@ fn length(mut expr: &Expr, joined_by: Operator) -> usize {
 #[cfg(test)]
 mod tests {
     use datafusion::arrow::datatypes::{Field, Schema, TimeUnit};
-    use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+    use datafusion::common::tree_node::TreeNodeRecursion;
     use datafusion::prelude::{col, lit};
+    use rainstorm_core::traverse::Traverse as _;
 
     use super::*;
 

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use datafusion::common::Column;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, Projection};
+use rainstorm_core::traverse::Traverse as _;
 
 /// Applies the rewrite to one node.
 pub(crate) fn project_grouping_expressions(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

@@ -13,9 +13,10 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::call_number;
 
 use crate::inspect::internal_name;
@@ -104,7 +105,7 @@ fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<(LogicalPlan, Vec<S
         Some(place) => Ok(Transformed::yes(ident(&names[place]))),
         None => Ok(Transformed::no(part)),
     };
-    let plan = plan.data.map_expressions(|expr| {
+    let plan = plan.data.replace_expressions(|expr| {
         if matches!(expr, Expr::GroupingSet(_)) {
             return Ok(Transformed::no(expr));
         }

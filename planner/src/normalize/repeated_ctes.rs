@@ -6,15 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, SubqueryAlias};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::{call_number, renumbered};
 
 /// Gives new numbers to the calls in the second and later uses of a query.
 pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut known = BTreeSet::new();
-    let changed = plan.transform_down_with_subqueries(|node| {
+    let changed = plan.replace_down_with_subqueries(|node| {
         let LogicalPlan::SubqueryAlias(alias) = &node else { return Ok(Transformed::no(node)) };
         let calls = calls(&alias.input)?;
         let again: BTreeMap<u64, Arc<ScalarUDF>> = calls
@@ -34,8 +35,8 @@ pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> 
 /// Finds the calls of a query by their numbers.
 fn calls(query: &LogicalPlan) -> Result<BTreeMap<u64, Arc<ScalarUDF>>> {
     let mut found = BTreeMap::new();
-    query.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
+    query.walk_with_subqueries(|node| {
+        node.walk_expressions(|expr| {
             expr.apply(|part| {
                 if let Expr::ScalarFunction(call) = part
                     && let Some(number) = call_number(&call.func)
@@ -50,8 +51,8 @@ fn calls(query: &LogicalPlan) -> Result<BTreeMap<u64, Arc<ScalarUDF>>> {
 }
 
 fn with_calls(alias: &SubqueryAlias, again: &BTreeMap<u64, Arc<ScalarUDF>>) -> Result<LogicalPlan> {
-    let input = alias.input.as_ref().clone().transform_up_with_subqueries(|node| {
-        node.map_expressions(|expr| {
+    let input = alias.input.as_ref().clone().replace_up_with_subqueries(|node| {
+        node.replace_expressions(|expr| {
             expr.transform_up(|mut part| {
                 let Expr::ScalarFunction(call) = &mut part else {
                     return Ok(Transformed::no(part));

@@ -3,13 +3,14 @@
 //! Filters name such values. So does the left side of a join once it has few rows, which is why the plan is
 //! filled from left to right. All values here are supersets, and the plan still evaluates its conditions.
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     BinaryExpr, Expr, Join, JoinType, LogicalPlan, Operator, TableScan,
 };
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use super::value::Value;
 
@@ -42,7 +43,9 @@ pub(super) fn filled(
     fill: Fill<'_>,
 ) -> Result<(LogicalPlan, Bounds)> {
     let plan = plan
-        .map_subqueries(|query| Ok(Transformed::yes(filled(query, &Bounds::default(), fill)?.0)))?
+        .replace_subqueries(|query| {
+            Ok(Transformed::yes(filled(query, &Bounds::default(), fill)?.0))
+        })?
         .data;
 
     // For each column, its position in the input.

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
 use rainstorm_catalog::Column;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::any_function;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
@@ -138,8 +139,8 @@ fn of_query(context: QueryContext<'_>, query: &Query, types: &mut Types) {
         Ok(TreeNodeRecursion::Continue)
     };
     // The visitor never fails.
-    drop(plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| expr.apply(|part| note(node, part)))
+    drop(plan.walk_with_subqueries(|node| {
+        node.walk_expressions(|expr| expr.apply(|part| note(node, part)))
     }));
 }
 

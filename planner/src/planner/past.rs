@@ -6,6 +6,7 @@ use datafusion::logical_expr::LogicalPlan;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
+use rainstorm_core::traverse::TraversePlan as _;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
@@ -131,6 +132,6 @@ fn scans_of(query: &BatchQuery) -> Vec<SourceSpec> {
         Ok(TreeNodeRecursion::Continue)
     };
     // The visitor does not fail.
-    drop(query.plan.apply_with_subqueries(visit));
+    drop(query.plan.walk_with_subqueries(visit));
     scans
 }

@@ -23,6 +23,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::CHANGELOG_MODE;
+use rainstorm_core::traverse::TraversePlan as _;
 
 use crate::bind::{Found, Position, counts_copies, schemas_of};
 use crate::inspect::internal_name;
@@ -79,7 +80,7 @@ pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
 /// Returns the names of the aggregates that [`order_by_position`] orders.
 pub(super) fn calls_over_changelogs(plan: &LogicalPlan) -> Result<Vec<String>> {
     let mut names = Vec::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(aggregate) = node
             && aggregate.aggr_expr.iter().any(needs_order)
             && with_position(&aggregate.input, &Names::of(node))?.is_some()

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Schema};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
@@ -14,6 +13,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::time::Zone;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{ASSIGN, ASSIGN_V4, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;

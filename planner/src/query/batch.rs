@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::FieldRef;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ScalarValue, TableReference};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
@@ -16,6 +16,7 @@ use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
@@ -149,7 +150,7 @@ fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
     let mut names: HashMap<String, String> = HashMap::new();
     let renamed = plan.rewrite_up(|node| {
         let schema = merge_schema(&node.inputs());
-        let rewritten = node.map_expressions(|expr| {
+        let rewritten = node.replace_expressions(|expr| {
             let known = expr.rewrite_down(|part| {
                 Ok(match &part {
                     Expr::Column(column) if names.contains_key(&column.name) => Transformed::yes(
@@ -269,10 +270,10 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
 fn optimized(plan: &LogicalPlan, how: Optimization) -> Result<LogicalPlan> {
     let optimized = optimize_batch(plan, how)?;
     let mut left = None;
-    optimized.apply_with_subqueries(|node| {
+    optimized.walk_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
         let is_leaf = node.inputs().is_empty();
-        node.apply_expressions(|expr| {
+        node.walk_expressions(|expr| {
             expr.apply(|part| {
                 left = left.or(subquery(part));
                 // A predicate was pulled out of a subquery, but its column was not.
@@ -310,7 +311,7 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
         let help = "only SELECT, INSERT … SELECT and views run on workers, where Python does";
         return Err(fail(unsupported(Span::empty(), message).with_help(help)));
     }
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some_and(|it| it.time != AsOf::Condition) {
             "a join FOR SYSTEM_TIME AS OF"
         } else if node_of::<WindowTable>(node).is_some() || node_of::<SessionTable>(node).is_some()
@@ -336,7 +337,7 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
 /// scans, but batch does not.
 fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
     let mut read: Vec<Arc<TableDefinition>> = Vec::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = CatalogTable::definition_of(&scan.source)
             && is_read_once(&table.connector, &table.options)

@@ -5,11 +5,12 @@
 //! `f(x) = x` it also infers that an order by one side is an order by the other, anywhere in the
 //! plan. Such equalities are rewritten to forms that it does not analyze.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, when};
+use rainstorm_core::traverse::Traverse as _;
 
 /// Hides such equalities in an optimized plan.
 pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {

@@ -5,6 +5,7 @@ use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
 use rainstorm_catalog::CatalogTable;
 use rainstorm_core::connector::is_read_once;
+use rainstorm_core::traverse::TraversePlan as _;
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
@@ -71,7 +72,7 @@ impl Inputs {
             ordered_calls: Vec::new(),
             with_dead_letters: None,
         };
-        plan.apply_with_subqueries(|node| {
+        plan.walk_with_subqueries(|node| {
             let is_as_of =
                 node_of::<TemporalTable>(node).is_some_and(|it| it.time == AsOf::Condition);
             inputs.suits_batch |= is_as_of || suits_batch(node)?;

@@ -13,13 +13,14 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::Operator::{Eq, Gt, GtEq, Lt, LtEq, Minus, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Expr, ExprSchemable as _, Filter, LogicalPlan, Operator, binary_expr,
 };
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{is_current_time, sql_name};
 use sqlparser::tokenizer::Span;
 

@@ -14,6 +14,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident, lit, when};
 use rainstorm_catalog::{CatalogTable, ColumnKind, TableDefinition};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, ErrorPolicy};
 use rainstorm_core::semantics::Semantics;
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::CHANGE_WEIGHT;
 use sqlparser::tokenizer::Span;
 
@@ -101,7 +102,7 @@ impl Finder<'_> {
     ) -> Result<Option<OpenScan>> {
         let semantics = node_of::<Pinned>(plan).map_or(semantics, |pinned| pinned.semantics);
         let mut read = columns_read(plan, used);
-        plan.apply_subqueries(|subquery| {
+        plan.walk_subqueries(|subquery| {
             read.extend(subquery.all_out_ref_exprs().into_iter().filter_map(|expr| match expr {
                 Expr::OuterReferenceColumn(_, column) => Some(column),
                 _ => None,

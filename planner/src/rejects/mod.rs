@@ -14,6 +14,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, ErrorPolicy, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::traverse::TraversePlan as _;
 
 use crate::context::QueryContext;
 use crate::error::{SqlError, fail};
@@ -133,7 +134,7 @@ impl Rejects {
 /// Returns the tables that a bound plan reads.
 pub(crate) fn tables_of(plan: &LogicalPlan) -> Result<Vec<Arc<TableDefinition>>> {
     let mut tables = Vec::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             tables.extend(CatalogTable::definition_of(&scan.source).cloned());
         }

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
 use datafusion::optimizer::Optimizer;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::aggregate_name;
 
 use super::expression::fallible::can_fail;

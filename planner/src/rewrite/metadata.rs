@@ -1,9 +1,10 @@
 //! Drops the normalization of a changelog source if the query reads none of its metadata.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::varying_metadata;
 use crate::stream::{ChangelogNormalize, Normalization, node_of};

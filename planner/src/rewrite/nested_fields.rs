@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan};
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::narrowed;
 use crate::stream::{Watermark, WindowTable, node_of};

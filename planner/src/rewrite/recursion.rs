@@ -12,9 +12,10 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, JoinType, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
+use rainstorm_core::traverse::Traverse as _;
 use sqlparser::tokenizer::Span;
 
 use crate::coerce::recursion::is_work_table;

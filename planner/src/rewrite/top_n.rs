@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
@@ -20,6 +20,7 @@ use datafusion::logical_expr::{
 use datafusion::logical_expr_common::casts::try_cast_literal_to_type;
 use rainstorm_core::graph::{ChangelogMode, Ranking};
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::Traverse as _;
 
 use super::simplify::comparison_with_literal;
 use crate::stream::{

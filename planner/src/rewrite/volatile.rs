@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident, when};
 use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::internal_name;
 use crate::python::{PythonCall, first_call};

@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::enforces;
 use crate::stream::{Derived, Results, Watermark, derive, node_of, plan_of};

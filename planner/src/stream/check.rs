@@ -1,9 +1,10 @@
 //! Checks that a rewritten plan can run as a stream.
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, Volatility};
 use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use super::join::JoinMethod;
@@ -146,7 +147,7 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
     {
         return Ok(());
     }
-    node.plan.apply_expressions(|expr| {
+    node.plan.walk_expressions(|expr| {
         expr.apply(|part| match part {
             Expr::ScalarFunction(call)
                 if call.func.signature().volatility == Volatility::Volatile =>

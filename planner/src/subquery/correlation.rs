@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::FunctionRegistry;
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder,
     Operator, SortExpr, binary_expr, ident, lit,
 };
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 

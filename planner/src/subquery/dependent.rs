@@ -15,7 +15,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, ExprSchema, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
@@ -25,6 +25,7 @@ use datafusion::logical_expr::{
     ident, lit,
 };
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::Registry;
 
 use super::correlation::{Decorrelated, UNGROUPED, is_chain, is_same, refusal};
@@ -216,7 +217,7 @@ impl Enclosing<'_> {
             taken.extend(node.schema().fields().iter().map(|field| field.name().clone()));
             Ok(TreeNodeRecursion::Continue)
         };
-        query.apply_with_subqueries(&mut take)?;
+        query.walk_with_subqueries(&mut take)?;
         take(self.input)?;
         let name = |name: String| free_name(name, |name| taken.contains(name));
         let names = |prefix: &str| -> Vec<String> {

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -20,6 +20,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, ident, lit,
 };
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use super::outer_join;
 use super::references::free_columns;
@@ -64,7 +65,7 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
     let mut random = plan.expressions();
     random.retain(|expr| is_random_sort_key(&plan, expr));
-    let rewritten = plan.map_expressions(|expr| {
+    let rewritten = plan.replace_expressions(|expr| {
         let name = preserver.save(&expr);
         let rewritten = expr.rewrite_up(|mut part| {
             let mut changed = false;

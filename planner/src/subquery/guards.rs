@@ -4,9 +4,10 @@
 //! `CASE WHEN jsonb_typeof(d) = 'array' THEN (SELECT … FROM jsonb_array_elements(d)) END`, the function
 //! would then fail for the documents that the CASE excludes.
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::{conjunction, disjunction, split_conjunction};
 use datafusion::logical_expr::{BinaryExpr, Case, Expr, LogicalPlan, Operator};
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::walk::{is_subquery, parts_of};
 

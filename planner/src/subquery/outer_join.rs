@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::{
     Expr, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection, binary_expr, ident, lit,
 };
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use super::extract::{self, columns_of};
@@ -87,7 +88,7 @@ fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuil
 /// Returns whether the rows of a plan are independent of randomness, the clock and arrival order.
 pub(super) fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     let mut varies = false;
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         varies |= matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Window(_));
         varies |= node.expressions().iter().any(Expr::is_volatile);
         if let Some(Sealed { plan }) = node_of(node) {

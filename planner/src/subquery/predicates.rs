@@ -19,7 +19,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
@@ -27,6 +27,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Case, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder,
     Operator, Projection, SkipType, Subquery, binary_expr, lit, when,
 };
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 

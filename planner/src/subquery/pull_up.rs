@@ -8,12 +8,12 @@
 
 use std::collections::BTreeSet;
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, JoinType};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprSchemable, Join, LogicalPlan, Operator,
 };
+use rainstorm_core::traverse::Traverse as _;
 
 use super::correlation::{count_of, has_grouping_sets};
 use super::references::{

@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::common::Column;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Join, JoinType, LogicalPlan};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
@@ -32,7 +33,7 @@ pub(super) fn is_lateral(join: &Join) -> bool {
 pub(super) fn free_columns(plan: &LogicalPlan) -> BTreeSet<Column> {
     let mut columns = BTreeSet::new();
     // The visitors do not fail.
-    let _ = plan.apply_expressions(|expr| {
+    let _ = plan.walk_expressions(|expr| {
         expr.apply(|part| {
             if let Expr::OuterReferenceColumn(_, column) = part {
                 columns.insert(column.clone());
@@ -40,7 +41,7 @@ pub(super) fn free_columns(plan: &LogicalPlan) -> BTreeSet<Column> {
             Ok(TreeNodeRecursion::Continue)
         })
     });
-    let _ = plan.apply_subqueries(|subquery| {
+    let _ = plan.walk_subqueries(|subquery| {
         columns.extend(free_beyond(subquery, &plan.inputs()));
         Ok(TreeNodeRecursion::Continue)
     });
@@ -70,7 +71,7 @@ pub(crate) fn is_dependent(plan: &LogicalPlan) -> bool {
 /// They must neither refer to its enclosing queries nor be joined to rows that do.
 pub(super) fn has_independent_subqueries(node: &LogicalPlan) -> bool {
     let inputs = node.inputs();
-    let found = node.apply_subqueries(|subquery| {
+    let found = node.walk_subqueries(|subquery| {
         let is_independent =
             free_beyond(subquery, &inputs).is_empty() && !inputs.iter().copied().any(is_dependent);
         Ok(if is_independent { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
@@ -103,8 +104,8 @@ pub(super) fn rename_free_columns(
         part => Ok(Transformed::no(part)),
     };
     let plan = each_expression(plan, |expr, _| expr.rewrite_up(rename))?.data;
-    let plan =
-        plan.map_subqueries(|it| rename_free_columns(it, &in_subqueries).map(Transformed::yes))?;
+    let plan = plan
+        .replace_subqueries(|it| rename_free_columns(it, &in_subqueries).map(Transformed::yes))?;
     let mut in_input = names;
     let plan = plan.data.map_children(|input| {
         let names = std::mem::replace(&mut in_input, &in_right_side);

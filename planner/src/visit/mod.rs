@@ -1,13 +1,11 @@
-//! Traversals of syntax trees, plans and expressions.
-//!
-//! DataFusion's traversals are generic, so each rule instantiates them again for every node type.
-//! These wrappers call rules through trait objects, so each traversal is compiled once.
+//! Traversals of syntax trees, and cancellable rewrites of plans and expressions.
 
 mod cancel;
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr as PlannedExpr, LogicalPlan};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 pub(crate) use rainstorm_catalog::syntax::visit::{
     change_expressions, visit, visit_expressions, visit_mut,
@@ -37,9 +35,6 @@ pub(crate) trait Rewrite: Sized {
     ) -> Result<Transformed<Self>>;
 }
 
-/// A type-erased rule.
-type Rule<'r, T> = &'r mut dyn FnMut(T) -> Result<Transformed<T>>;
-
 /// Makes a rule fail once planning is cancelled.
 fn cancellable<T>(
     mut rule: impl FnMut(T) -> Result<Transformed<T>>,
@@ -55,14 +50,14 @@ impl Rewrite for PlannedExpr {
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_up(&mut cancellable(rule) as Rule<'_, Self>)
+        self.transform_up(cancellable(rule))
     }
 
     fn rewrite_down(
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_down(&mut cancellable(rule) as Rule<'_, Self>)
+        self.transform_down(cancellable(rule))
     }
 }
 
@@ -72,13 +67,13 @@ impl Rewrite for LogicalPlan {
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_up_with_subqueries(&mut cancellable(rule) as Rule<'_, Self>)
+        self.replace_up_with_subqueries(cancellable(rule))
     }
 
     fn rewrite_down(
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_down_with_subqueries(&mut cancellable(rule) as Rule<'_, Self>)
+        self.replace_down_with_subqueries(cancellable(rule))
     }
 }

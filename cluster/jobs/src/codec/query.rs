@@ -16,6 +16,7 @@ use datafusion_proto::protobuf::LogicalPlanNode;
 use prost::Message;
 use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
 use rainstorm_core::graph::BatchQuery;
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::{call_number, numbered};
 use rainstorm_proto::graph as proto;
@@ -35,7 +36,7 @@ pub(super) fn encode(query: &BatchQuery) -> Result<proto::Query> {
 
 /// Splits the names of tables at their periods, as the decoder does with the qualifiers of columns.
 fn with_decodable_names(plan: &LogicalPlan) -> DataFusionResult<LogicalPlan> {
-    let renamed = plan.clone().transform_up_with_subqueries(|mut node| {
+    let renamed = plan.clone().replace_up_with_subqueries(|mut node| {
         let name = match &mut node {
             LogicalPlan::TableScan(scan) => &mut scan.table_name,
             LogicalPlan::SubqueryAlias(aliased) => &mut aliased.alias,
@@ -77,7 +78,7 @@ fn too_deep() -> Error {
 /// Prints the nodes of a plan with their columns, to detect a plan that changed in encoding.
 fn shape_of(plan: &LogicalPlan) -> Result<String> {
     let mut shape = String::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         let text = node.display().to_string();
         let name = text.split([':', ' ']).next().unwrap_or_default();
         let types = node.schema().fields().iter().map(|field| field.data_type().to_string());

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema, SchemaRef};
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExprRef, split_conjunction};
@@ -15,6 +15,7 @@ use rainstorm_core::graph::{
     ColumnOrigins, Node, NodeKind, OperatorNode, OperatorSpec, SourceSpec, canonical_expression,
     canonical_type,
 };
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{Error, Result};
 
 /// The rows that come from one source or stateful operator.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::DataFusionError;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -38,6 +38,7 @@ pub use self::shorten::shortened;
 pub use self::variant_names::use_sql_names;
 use self::variant_names::{sql_name, with_sql_names};
 use crate::time::text::fraction_digits;
+use crate::traverse::Traverse as _;
 
 /// Formats a type as SQL, such as `ROW<a BIGINT, b STRING NOT NULL>`. A type without a SQL name
 /// gets its Arrow name.

@@ -126,7 +126,8 @@ mod tests {
 
     /// Runs a query over 100 equal numbers with checks in its joins only.
     async fn count_rows(sql: &str, cancelled: &CancellationToken) -> Result<usize> {
-        use datafusion::common::tree_node::{Transformed, TreeNode as _};
+        use datafusion::common::tree_node::Transformed;
+        use rainstorm_core::traverse::Traverse as _;
 
         let config = SessionConfig::new()
             .with_target_partitions(1)

@@ -10,6 +10,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Join, JoinType, LogicalPlan, Projection};
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
 use rainstorm_core::memory::ProcessBudget;
+use rainstorm_core::traverse::TraversePlan as _;
 
 /// A left side with fewer stored bytes stays where it is.
 const LARGE_BYTES: u64 = 256 << 10;
@@ -29,7 +30,7 @@ pub fn with_small_sides_held(
     stored_bytes: impl Fn(&SourceSpec) -> Option<u64>,
 ) -> Result<BatchQuery> {
     let mut has_join = false;
-    query.plan.apply_with_subqueries(|node| {
+    query.plan.walk_with_subqueries(|node| {
         has_join |= matches!(node, LogicalPlan::Join(_));
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -37,7 +38,7 @@ pub fn with_small_sides_held(
         return Ok(query.clone());
     }
     let small_bytes = ProcessBudget::global().limit_bytes() as u64 / MEMORY_RATIO;
-    let plan = LogicalPlan::clone(&query.plan).transform_up_with_subqueries(|node| {
+    let plan = LogicalPlan::clone(&query.plan).replace_up_with_subqueries(|node| {
         let LogicalPlan::Join(join) = &node else { return Ok(Transformed::no(node)) };
         let left = largest_table(&join.left, &stored_bytes);
         let limit = small_bytes.min(left / SIZE_RATIO);

@@ -33,7 +33,7 @@ use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::Field;
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
@@ -53,6 +53,7 @@ use rainstorm_core::format::notes::InputNotes;
 pub use rainstorm_core::graph::QueryTable;
 use rainstorm_core::graph::{BatchQuery, SourceSpec};
 use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::{is_current_time, with_current_time};
 use rainstorm_macros::boxed;
 use tokio_util::sync::CancellationToken;
@@ -105,7 +106,7 @@ pub fn reads_table(query: &BatchQuery, name: &str) -> bool {
 pub fn tables_of(query: &BatchQuery) -> Vec<SourceSpec> {
     let mut tables = Vec::new();
     // The visitor cannot fail.
-    let _ = query.plan.apply_with_subqueries(|node| {
+    let _ = query.plan.walk_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             tables.extend(QueryTable::spec_of(&scan.source).cloned());
         }
@@ -123,7 +124,7 @@ pub fn map_tables(
     query: &BatchQuery,
     mut change: impl FnMut(&mut SourceSpec) -> rainstorm_core::Result<()>,
 ) -> Result<BatchQuery> {
-    let plan = LogicalPlan::clone(&query.plan).transform_up_with_subqueries(|mut node| {
+    let plan = LogicalPlan::clone(&query.plan).replace_up_with_subqueries(|mut node| {
         if let LogicalPlan::TableScan(scan) = &mut node
             && let Some(mut spec) = QueryTable::spec_of(&scan.source).cloned()
         {
@@ -305,9 +306,9 @@ fn at_one_time(plan: LogicalPlan) -> Result<LogicalPlan> {
         };
         Ok(Transformed::yes(Expr::Literal(value, None)))
     };
-    let changed = plan.transform_up_with_subqueries(|node| {
+    let changed = plan.replace_up_with_subqueries(|node| {
         let names = NamePreserver::new(&node);
-        node.map_expressions(|expr| {
+        node.replace_expressions(|expr| {
             let name = names.save(&expr);
             let changed = expr.transform_up(&mut at_one_time)?;
             Ok(changed.update_data(|expr| name.restore(expr)))
@@ -336,7 +337,7 @@ fn with_tables(
     connectors: &ConnectorContext,
     counts: &TableCounts,
 ) -> Result<LogicalPlan> {
-    let replaced = plan.transform_up_with_subqueries(|node| {
+    let replaced = plan.replace_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(spec) = QueryTable::spec_of(&scan.source) else {
             // It reads a stream, or the previous rows of a recursive query.

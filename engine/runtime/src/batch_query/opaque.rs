@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -11,15 +11,16 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{BinaryExpr as PhysicalBinary, Literal};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 /// Rewrites such expressions to equal ones that DataFusion does not analyze.
 pub(super) fn hide_from_analysis(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let changed = plan.transform_up_with_subqueries(|mut node| {
+    let changed = plan.replace_up_with_subqueries(|mut node| {
         if let LogicalPlan::Filter(filter) = &mut node {
             filter.predicate = hide_comparisons(std::mem::take(&mut filter.predicate));
         }
         let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
-        let hidden = node.map_expressions(|expr| {
+        let hidden = node.replace_expressions(|expr| {
             let name = names.save(&expr);
             let hidden = expr.transform_up(|part| Ok(hide_time_of_day(part, &schema)))?;
             Ok(hidden.update_data(|expr| name.restore(expr)))

@@ -1,8 +1,8 @@
 //! Whether the order in which a batch query reads its tables is observable.
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 use rainstorm_core::graph::is_order_sensitive;
+use rainstorm_core::traverse::Traverse as _;
 
 /// Returns whether the row order of any table is observable by the client, a `LIMIT`, a window
 /// function or an aggregate function. `shown` says whether that of `plan`'s output is.

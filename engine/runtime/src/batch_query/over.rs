@@ -11,6 +11,7 @@ use datafusion::logical_expr::expr::{NullTreatment, WindowFunction, WindowFuncti
 use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
 };
+use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::FramedCall;
 
 /// Turns computed partition and sort keys into columns, and makes calls compute their own frames
@@ -19,7 +20,7 @@ use rainstorm_functions::FramedCall;
 /// DataFusion does not recognise that rows sorted by `ABS(CASE …)` are sorted, because it does not
 /// know the range of the argument, and it would reject its own plan.
 pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let changed = plan.transform_up_with_subqueries(|node| match &node {
+    let changed = plan.replace_up_with_subqueries(|node| match &node {
         LogicalPlan::Window(window) => of_node(window).map(Transformed::yes),
         _ => Ok(Transformed::no(node)),
     })?;

@@ -10,7 +10,7 @@ use std::num::NonZero;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
@@ -21,6 +21,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
 use rainstorm_core::cancellation::own_thread;
 use rainstorm_core::graph::BatchQuery;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -172,8 +173,8 @@ fn stack_bytes(plan: &LogicalPlan) -> Result<usize> {
             TreeNodeRecursion::Continue
         })
     };
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| expr.apply(|_| count(1)))?;
+    plan.walk_with_subqueries(|node| {
+        node.walk_expressions(|expr| expr.apply(|_| count(1)))?;
         count(OPERATOR_WEIGHT)
     })?;
     Ok(if size > SMALL_PLAN_MAX { STACK_BYTES } else { SMALL_STACK_BYTES })

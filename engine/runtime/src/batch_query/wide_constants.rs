@@ -6,7 +6,7 @@
 
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -15,12 +15,13 @@ use datafusion::logical_expr::{
     ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use rainstorm_core::memory::generated::{self, WIDE_LITERAL_BYTES};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 /// Wraps the large literals and the scalar subqueries whose values may be copied for each row.
 pub(super) fn counted(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let changed = plan.transform_up_with_subqueries(|node| {
+    let changed = plan.replace_up_with_subqueries(|node| {
         let mut has_any = false;
-        node.apply_expressions(|expr| {
+        node.walk_expressions(|expr| {
             has_any |= expr.exists(|part| Ok(may_be_wide(part)))?;
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -28,7 +29,7 @@ pub(super) fn counted(plan: LogicalPlan) -> Result<LogicalPlan> {
             return Ok(Transformed::no(node));
         }
         let (names, input) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
-        node.map_expressions(|expr| {
+        node.replace_expressions(|expr| {
             let name = names.save(&expr);
             let changed = expr.transform_up(|part| of_expression(part, &input))?;
             Ok(changed.update_data(|expr| name.restore(expr)))

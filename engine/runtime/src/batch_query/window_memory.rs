@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext};
@@ -22,6 +22,7 @@ use datafusion::physical_plan::{
 use futures::{Stream, StreamExt};
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::sync::lock;
+use rainstorm_core::traverse::Traverse as _;
 
 /// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Window";

@@ -6,7 +6,6 @@
 //! A source that emits changes itself is planned in `source`.
 
 use datafusion::common::Column;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
@@ -21,6 +20,7 @@ mod windows;
 
 pub(super) use self::windows::window_changelog_lines;
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::internal_name;
 use crate::stream::{TopN, node_of};

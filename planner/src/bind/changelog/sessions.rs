@@ -5,8 +5,9 @@
 //! session waits for the time at which the session fired instead.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_core::traverse::Traverse as _;
 
 use super::columns;
 use super::windows::{last_column, timed_lines};

@@ -4,9 +4,10 @@
 //! A change that arrives after the watermark is late.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{CHANGE_WEIGHT, Registry};
 
 use super::source::has_source_changes;

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::common::Column;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Unnest, cast, ident, lit};
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::Registry;
 
 use crate::bind::inherited_order::{RowOrder, inherit_order, shows_order};

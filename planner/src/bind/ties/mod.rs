@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::common::Column;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
@@ -26,6 +26,7 @@ use rainstorm_functions::{Registry, sql_name};
 
 pub(crate) use self::position::{Found, Position, schemas_of};
 use rainstorm_catalog::CatalogTable;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::context::QueryContext;
 use crate::stream::{
@@ -66,7 +67,7 @@ impl Ties<'_> {
     fn rewrite(self, plan: LogicalPlan, top_ranks: &[usize]) -> Result<Transformed<LogicalPlan>> {
         let is_flink = node_of::<Pinned>(&plan).map_or(self.is_flink, |it| it.semantics.is_flink());
         let (ties, below) = (Self { is_flink, ..self }, top_ranks_below(&plan, top_ranks));
-        plan.map_subqueries(|subquery| ties.rewrite(subquery, &[]))?
+        plan.replace_subqueries(|subquery| ties.rewrite(subquery, &[]))?
             .transform_data(|plan| plan.map_children(|input| ties.rewrite(input, &below)))?
             .transform_data(|plan| match &plan {
                 LogicalPlan::Window(window) if is_flink => {

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
 use rainstorm_core::time::Zone;
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::internal_name;
 use crate::lower::Lowering;

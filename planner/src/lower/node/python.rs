@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Case, Expr, Operator, ident, lit, when};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use rainstorm_core::graph::{ChangelogMode, OperatorSpec, PythonCallSpec};
+use rainstorm_core::traverse::Traverse as _;
 
 use super::materialize::keys_of_rows;
 use crate::inspect::internal_name;

@@ -1,8 +1,9 @@
 //! Rejects subqueries that decorrelation did not turn into joins.
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, unsupported};
@@ -14,7 +15,7 @@ use crate::error::{fail, unsupported};
 pub(in crate::lower) fn refuse(plan: &LogicalPlan) -> Result<()> {
     let mut found = None;
     plan.apply(|node| {
-        node.apply_expressions(|expr| {
+        node.walk_expressions(|expr| {
             expr.apply(|part| {
                 found = found.or(name(part));
                 Ok(TreeNodeRecursion::Continue)

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     Aggregate, Expr, LogicalPlan, Projection, Window, WindowFunctionDefinition, ident,
 };
+use rainstorm_core::traverse::Traverse as _;
 use sqlparser::tokenizer::Span;
 
 use super::{Equality, Equivalence, call, equivalence, is_call, is_interval};

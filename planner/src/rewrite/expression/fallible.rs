@@ -1,11 +1,11 @@
 //! Determines which expressions can fail at run time.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{TO_COARSER, loses_time_precision, sql_name};
 
 /// Returns whether evaluating an expression can fail on some row.

@@ -13,12 +13,13 @@
 //! left side that is volatile or long. This must be the last rewrite of an expression, because
 //! other rules would undo it.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     BinaryExpr, Case, Expr, ExprSchemable, LogicalPlan, Operator, SortExpr,
 };
+use rainstorm_core::traverse::Traverse as _;
 
 use super::fallible::{can_fail, node_can_fail};
 use crate::normalize::chains::balanced_tree;

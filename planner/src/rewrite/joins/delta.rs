@@ -11,13 +11,14 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Join, LogicalPlan, TableScan};
 use rainstorm_catalog::{CatalogTable, TableDefinition};
 use rainstorm_core::connector::ORDER_COLUMNS;
 use rainstorm_core::connector::timeline::{DeltaInput, Following, Reads};
+use rainstorm_core::traverse::Traverse as _;
 
 use super::has_ttl_hint;
 use crate::infer::{DELTA_JOINS, choose};

@@ -16,9 +16,10 @@ mod sizes;
 
 use std::ops::ControlFlow;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::ast::{ObjectName, Query, Select, Visitor};
 
 pub(crate) use self::delta::{is_delta_join, with_delta_joins};
@@ -100,7 +101,7 @@ pub(super) fn order_joins(
     results: Results,
 ) -> Result<Option<LogicalPlan>> {
     let mut joins = 0;
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -133,7 +134,7 @@ impl Ordering {
             None => Ok(Transformed::no(input)),
         })?;
         plan.transform_data(|plan| {
-            plan.map_subqueries(|query| self.node(&derive(&query, self.results)?, false))
+            plan.replace_subqueries(|query| self.node(&derive(&query, self.results)?, false))
         })
     }
 

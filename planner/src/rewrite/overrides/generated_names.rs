@@ -3,6 +3,7 @@
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_core::traverse::TraversePlan as _;
 
 /// The prefixes of the columns and relations that DataFusion numbers with one counter.
 const NUMBERED: [&str; 3] = ["__common_expr_", "__correlated_sq_", "__scalar_sq_"];
@@ -10,7 +11,7 @@ const NUMBERED: [&str; 3] = ["__common_expr_", "__correlated_sq_", "__scalar_sq_
 /// Returns the numbers in those names of a plan that have one of these prefixes.
 fn numbers(plan: &LogicalPlan, prefixes: &[&str]) -> Result<Vec<u32>> {
     let mut found = Vec::new();
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         for (relation, field) in node.schema().iter() {
             for name in relation
                 .map(datafusion::common::TableReference::table)

@@ -5,11 +5,12 @@
 //! A column is not inlined if the result would exceed these limits.
 
 use datafusion::common::Column;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan};
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::{Lineage, Measure};
 use crate::stream::unaliased;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -18,6 +18,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpressions};
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, nondeterministic_twice};
@@ -59,7 +60,7 @@ impl SimplifyAsDataFusion {
         });
         let hidden = hidden.collect::<Result<Vec<_>>>()?;
         simplified.transform_data(|plan| {
-            let shown = plan.map_expressions(|expr| show(expr, &hidden))?;
+            let shown = plan.replace_expressions(|expr| show(expr, &hidden))?;
             Ok(Transformed::no(shown.data))
         })
     }
@@ -78,7 +79,7 @@ pub(in crate::rewrite) fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
 /// Replaces IN lists with placeholders in expressions that have several.
 fn hide(plan: LogicalPlan, hidden: &mut Vec<Expr>) -> Result<LogicalPlan> {
     let names = NamePreserver::new(&plan);
-    let plan = plan.map_expressions(|expr| {
+    let plan = plan.replace_expressions(|expr| {
         if parts_of(&expr).iter().filter(|part| matches!(part, Expr::InList(_))).count() < 2 {
             return Ok(Transformed::no(expr));
         }

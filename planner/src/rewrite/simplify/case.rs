@@ -3,10 +3,10 @@
 use std::ops::Not as _;
 
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{BinaryExpr, Case, Expr, Operator, binary_expr, lit};
+use rainstorm_core::traverse::Traverse as _;
 
 use super::constants::{null_like, truth, unknown};
 use super::{RULES, pass};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::context::ExecutionProps;
@@ -13,6 +13,7 @@ use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{BinaryExpr, ColumnarValue, Expr, lit};
 use datafusion::physical_expr::create_physical_expr;
+use rainstorm_core::traverse::Traverse as _;
 
 /// `1 + 2` => `3`. An expression that fails is kept, because no row may reach it.
 pub(super) fn fold_constant(expr: &Expr, context: &SimplifyContext) -> Result<Option<Expr>> {

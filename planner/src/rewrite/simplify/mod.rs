@@ -18,7 +18,7 @@ mod logic;
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::simplify::SimplifyContext;
@@ -26,6 +26,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 pub(super) use self::casts::comparison_with_literal;
 use super::overrides::simplify::{SimplifyAsDataFusion, draws_once};
@@ -113,7 +114,7 @@ impl OptimizerRule for Simplify {
             })?,
         };
         if simplified.transformed {
-            simplified.data.apply_expressions(draws_once)?;
+            simplified.data.walk_expressions(draws_once)?;
         }
         Ok(simplified)
     }
@@ -141,7 +142,7 @@ fn each_expression(
         let name = names.save(&expr);
         Ok(rewrite(expr, &context)?.update_data(|expr| name.restore(expr)))
     };
-    plan.map_expressions(|expr| match expr {
+    plan.replace_expressions(|expr| match expr {
         Expr::GroupingSet(_) => expr.map_children(named),
         other => named(other),
     })

@@ -5,13 +5,14 @@ mod versions;
 
 use arrow::datatypes::DataType;
 use datafusion::common::JoinType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator,
 };
 use rainstorm_core::graph::Nearest;
+use rainstorm_core::traverse::Traverse as _;
 use sqlparser::tokenizer::Span;
 
 use self::versions::{Role, Versions, unversioned};

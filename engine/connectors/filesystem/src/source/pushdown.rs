@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
@@ -12,6 +12,7 @@ use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conju
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Format, Predicate, is_comparison};
 use rainstorm_table::options::Options;

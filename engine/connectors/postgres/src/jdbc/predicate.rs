@@ -5,12 +5,12 @@
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Expr, Operator};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal,
 };
+use rainstorm_core::traverse::Traverse as _;
 
 use crate::catalog::{RemoteColumn, RemoteTable};
 use crate::types::{Family, TextEncoder, write_element};

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CaseExpr, CastExpr, Column, Literal, NegativeExpr,
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
     RENAME_FIELDS, SORT_KEY, TO_COARSER, operator_of, operators_of_chain,

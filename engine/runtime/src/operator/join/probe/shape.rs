@@ -5,13 +5,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::JoinType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 use rainstorm_core::memory::generated;
+use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{Error, Result, work};
 
 use super::keys::{equal, not_distinct};
