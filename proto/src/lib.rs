@@ -1,4 +1,4 @@
-//! Rainstorm's gRPC messages and services, generated from `proto/*.proto`.
+//! Rainstorm's gRPC messages and services, as release 0.4.0 declared them in `proto/*.proto`.
 //!
 //! - [`client`], [`session`]: SQL, job administration and sessions, for clients
 //! - [`master`]: reports from workers to the leading master
@@ -10,9 +10,12 @@
 //! - [`logs`]: log search
 //! - [`monitor`]: system tables and task metrics
 //!
-//! [`state`] is handwritten: it has enums for the fields that are strings on the wire.
+//! [`state`] is handwritten: it has enums for the fields that are strings on the wire. Later additions
+//! to the protocol are in the hidden module `current`.
 
 mod counts;
+#[doc(hidden)]
+pub mod current;
 pub mod state;
 
 macro_rules! generated {
