@@ -166,6 +166,11 @@ fn jobs_and_views_that_began_under_0_3_0_keep_their_ids() {
     check_on_large_stack(SemanticsVersion::V3, &["6becdf2b"]);
 }
 
+#[test]
+fn jobs_and_views_that_began_under_0_4_0_keep_their_ids() {
+    check_on_large_stack(SemanticsVersion::V4, &["a452bad0"]);
+}
+
 /// The single-node release hashed an operator's line of EXPLAIN. The expressions here are as it printed them.
 #[test]
 fn queries_that_the_single_node_release_planned_differently_have_its_ids() {

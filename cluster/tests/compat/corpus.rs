@@ -142,6 +142,17 @@ macro_rules! items {
 }
 
 items! {
+    windows_of_0_4_0_resume: "a452bad0/windows",
+    joins_of_0_4_0_resume: "a452bad0/joins",
+    aggregates_of_0_4_0_resume: "a452bad0/aggregates",
+    top_n_and_over_of_0_4_0_resume: "a452bad0/ranks",
+    definitions_of_0_4_0_in_the_dialect_postgres_are_kept: "a452bad0/postgres_dialect",
+    migrated_tables_of_0_4_0_are_kept: "a452bad0/migrations",
+    errors_and_recursions_of_0_4_0_continue: "a452bad0/resilient_views",
+    views_drafts_and_sinks_of_0_4_0_continue: "a452bad0/pipeline",
+    objects_of_0_4_0_are_kept: "a452bad0/objects",
+    indexes_of_0_4_0_are_kept: "a452bad0/indexes",
+    delta_joins_of_0_4_0_continue: "a452bad0/delta_joins",
     jobs_of_0_3_0_keep_results_that_were_corrected: "b949c5cb/casts",
     views_of_0_3_0_keep_results_that_were_corrected: "b949c5cb/corrected_views",
     aggregates_of_0_3_0_resume: "b949c5cb/aggregates",

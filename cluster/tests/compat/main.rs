@@ -37,6 +37,34 @@ mod rust_paths_of_0_3_0 {
     include!("../../../tests/compat/b949c5cb/interface/rust_paths.rs");
 }
 
+/// The public Rust paths of 0.4.0 still compile.
+#[allow(unused_imports, deprecated, reason = "the imports are the test")]
+mod rust_paths_of_0_4_0 {
+    include!("../../../tests/compat/a452bad0/interface/rust_paths.rs");
+}
+
+/// Compiles only while the patterns name every field and variant of a released type. If it fails, leave
+/// that type as it was, and put a new type behind it: see `docs/internals/compatibility.md`.
+macro_rules! exhaustive {
+    ($path:path, $type:ty, $($pattern:pat_param)|+) => {
+        const _: () = {
+            use $path as T;
+
+            fn a_released_type_gains_no_field_or_variant(value: &$type) {
+                match value {
+                    $($pattern => {})+
+                }
+            }
+        };
+    };
+}
+
+/// Literals and matches of the types of 0.4.0 still compile.
+#[allow(dead_code, deprecated, clippy::all, clippy::pedantic, reason = "the patterns are the test")]
+mod rust_types_of_0_4_0 {
+    include!("../../../tests/compat/a452bad0/interface/rust_types.rs");
+}
+
 use std::path::{Path, PathBuf};
 
 /// Returns a path in `tests/compat`.
