@@ -7,7 +7,7 @@ use libtest_mimic::{Failed, Trial};
 use rainstorm_testing::{Cluster, Ran, ended};
 use tokio::process::Child;
 
-use super::program::{expect_contains, program, trial};
+use super::program::{expect_contains, program, trial, variants};
 
 const MIB: u64 = 1 << 20;
 const BUDGET: u64 = 384 * MIB;
@@ -115,7 +115,8 @@ pub(crate) fn trials() -> Vec<Trial> {
         let name = format!("memory::{}_take_what_the_books_say", case.name);
         trial(name, move || takes_what_the_books_say(case))
     });
-    growing.chain(lasting).collect()
+    let pairs = growing.zip(lasting).enumerate();
+    pairs.flat_map(|(number, pair)| variants(number, <[Trial; 2]>::from(pair).into())).collect()
 }
 
 /// Returns a script whose last statement is the query, with so many rows in `b`.
