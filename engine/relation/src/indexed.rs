@@ -88,7 +88,7 @@ impl IndexedRelation {
         match (reply, kept.as_mut()) {
             (Reply::Changes { parts, .. }, _) if parts.is_empty() => {}
             (Reply::Changes { parts, changed }, Some(Kept { snapshot, .. }))
-                if parts.iter().all(is_inline) =>
+                if parts.iter().all(|part| can_extend(snapshot, part)) =>
             {
                 let change = Change { at: *changed, parts: parts.clone(), ..Change::default() };
                 snapshot.changes.push(Arc::new(change));
@@ -103,6 +103,14 @@ impl IndexedRelation {
 
 fn is_inline(part: &Part) -> bool {
     matches!(part, Part::Rows(_))
+}
+
+/// Returns whether a part can be added to a kept snapshot. After DROP COLUMN it cannot: its retractions
+/// would lack a value of the snapshot's rows, and so would not cancel them.
+fn can_extend(snapshot: &Snapshot, part: &Part) -> bool {
+    let Part::Rows(rows) = part else { return false };
+    let mut columns = snapshot.relation.schema.fields().iter();
+    columns.all(|column| has_column(rows.rows().schema_ref(), column.name()))
 }
 
 /// Replaces the changes from `first` on by one. Only their sum counts.
