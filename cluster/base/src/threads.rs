@@ -16,6 +16,10 @@ use crate::sync::lock;
 /// the used part of a stack takes memory.
 pub const PLAN_STACK_BYTES: usize = 256 << 20;
 
+/// The stack size for threads that run statements. They copy, evaluate and drop expressions as deep as the
+/// limits of SQL allow.
+pub const STATEMENT_STACK_BYTES: usize = 64 << 20;
+
 /// mimalloc reclaims a thread's memory that other threads have freed once per this many allocations
 /// of more than 1 KiB.
 const ALLOCATIONS_PER_COLLECTION: usize = 100;
@@ -89,7 +93,8 @@ pub fn spawn_unbounded(
         spawn_on(&runtime, work);
         return Ok(());
     }
-    thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(work)).map(drop)
+    let thread = thread::Builder::new().name(name.to_owned()).stack_size(STATEMENT_STACK_BYTES);
+    thread.spawn(move || runtime.block_on(work)).map(drop)
 }
 
 type Work = Box<dyn FnOnce() + Send>;

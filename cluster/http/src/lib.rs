@@ -114,6 +114,7 @@ impl HttpServer {
         let listener = listener.into_std().map_err(failed)?;
         let mut builder = Builder::new_multi_thread();
         builder.thread_name("http").worker_threads(THREADS).max_blocking_threads(THREADS);
+        builder.thread_stack_size(rainstorm_base::threads::STATEMENT_STACK_BYTES);
         let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
         rainstorm_base::spawn_on(&runtime, async move {
             if let Err(error) = serve(listener, config, origins).await {

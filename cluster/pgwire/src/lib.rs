@@ -99,7 +99,11 @@ impl PostgresServer {
         let failed = |error| Error::io("start the PostgreSQL server", error);
         let address = listener.local_addr().map_err(failed)?;
         let listener = listener.into_std().map_err(failed)?;
-        let runtime = OwnRuntime::start(Builder::new_multi_thread().thread_name("postgres"));
+        let mut builder = Builder::new_multi_thread();
+        builder
+            .thread_name("postgres")
+            .thread_stack_size(rainstorm_base::threads::STATEMENT_STACK_BYTES);
+        let runtime = OwnRuntime::start(&mut builder);
         let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let admission = Admission {
             local: address.ip().is_loopback().then_some(access),

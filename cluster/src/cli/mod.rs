@@ -91,7 +91,9 @@ pub fn main_in(
         permissions.python = arguments.python.clone().map(Into::into);
         permissions.webhook_hosts.clone_from(&arguments.webhook_hosts);
     });
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.thread_stack_size(rainstorm_base::threads::STATEMENT_STACK_BYTES);
+    let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return CliError::io("cannot start the runtime", error).report(),
     };
