@@ -3,7 +3,7 @@
 //! No rule before the optimizer knows of parameters. The statement is planned with its own values, and again
 //! with samples. If the two analyzed plans differ in just those values, each constant with a sample becomes a
 //! parameter, and that plan is optimized. A rule that tests the value of such a literal must be conservative
-//! while [`are_wanted`] holds, unless the form of the literal decides that test.
+//! while [`are_wanted`] holds, or leave the test to [`require_one_of`], unless the literal's form decides it.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -42,11 +42,16 @@ pub(crate) struct Parameters {
     literals: Vec<(usize, DataType)>,
     /// For each parameter, its expression over those literals.
     constants: Vec<Expression>,
+    /// The holes that accept only some values, with those values.
+    allowed: Vec<(usize, Vec<String>)>,
 }
 
 impl Parameters {
     /// Returns `None` if a value is invalid, which planning the statement will explain.
     pub(crate) fn arguments(&self, shape: &Shape<'_>, now: TimestampMs) -> Option<Arguments> {
+        let is_allowed =
+            |(hole, values): &(usize, Vec<String>)| values.contains(&shape.holes[*hole].value);
+        self.allowed.iter().all(is_allowed).then_some(())?;
         let literal =
             |(hole, data_type): &(usize, DataType)| literal(&shape.holes[*hole].value, data_type);
         let literals =
@@ -59,6 +64,18 @@ impl Parameters {
 /// Returns whether the statement is planned for other values than those that it has.
 pub(crate) fn are_wanted() -> bool {
     PASS.with_borrow(Option::is_some)
+}
+
+/// Returns whether a string literal is one of the allowed values. A sample passes, and each statement that
+/// uses the plan must then have an allowed value in that hole.
+pub(crate) fn require_one_of(literal: &str, allowed: &[String]) -> bool {
+    let is_sample = PASS.with_borrow_mut(|pass| {
+        let Pass { values, parameters, .. } = pass.as_mut()?;
+        let hole = values.as_ref()?.iter().position(|(sample, _)| sample == literal)?;
+        parameters.allowed.push((hole, allowed.to_vec()));
+        Some(())
+    });
+    is_sample.is_some() || allowed.iter().any(|value| value == literal)
 }
 
 /// Plans a statement twice. Returns the second plan, unless its holes cannot be parameters.

@@ -76,6 +76,9 @@ impl ScriptPlanner<'_> {
             Err(_) if is_free => User::of(&self.variables),
             user => user.map_err(|error| error.with_help("use RESET ROLE"))?,
         };
+        let login = User::of(&self.variables).map(|login| login.identity);
+        let is_role = |user: &&User| !is_free && Some(&user.identity) != login.as_ref();
+        self.planner.needs.act_as(self.user.as_ref().filter(is_role));
         let snapshot = Snapshot::new(
             &self.session,
             self.user.as_ref(),

@@ -110,9 +110,7 @@ impl Resolver<'_> {
             let definition =
                 self.context.session.layers().find_map(|layer| layer.exact_table(name));
             let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
-            if labels.is_some_and(|labels| labels.iter().all(|known| known != label))
-                && !crate::parameters::are_wanted()
-            {
+            if labels.is_some_and(|labels| !crate::parameters::require_one_of(label, labels)) {
                 let message = format!("invalid input value for enum {name}: '{label:.100}'");
                 self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, expr.span(), message));
             }

@@ -153,9 +153,10 @@ impl ScriptRun {
         needs: &Needs,
         steps: impl Future<Output = Result<(), Stop>>,
     ) -> Result<(), Stop> {
-        let Some(user) = self.session.user.as_ref().filter(|_| !needs.is_empty()) else {
+        if needs.is_empty() {
             return steps.await;
-        };
+        }
+        let login = self.session.user.as_ref().map(|user| user.identity.as_str());
         let planner @ ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
         let transaction = self.session.transaction().map(|open| open.id.clone());
         let mut changes = catalog.changes();
@@ -166,7 +167,7 @@ impl ScriptRun {
                     planner.seen_by(transaction.as_deref()).await?.snapshot,
                     users.for_planner().await?,
                 );
-                if let Err(error) = needs.check(&user.identity, &snapshot.catalog, &accounts) {
+                if let Err(error) = needs.check_for(login, &snapshot.catalog, &accounts) {
                     return Err(SqlErrors::from(SqlError { line: 0, ..error }).into());
                 }
                 tokio::select! {

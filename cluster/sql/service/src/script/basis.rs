@@ -53,12 +53,13 @@ impl Basis {
         {
             return false;
         }
-        let Some(User { identity, role, .. }) = &self.user else { return true };
+        if self.user.is_none() && self.needs.is_empty() {
+            return true;
+        }
         let Ok(accounts) = planner.users.for_planner().await else { return false };
-        accounts.role(identity) == Some(*role)
-            && (*role == Role::Admin
-                || self.needs.is_empty()
-                || self.needs.check(identity, &snapshot.catalog, &accounts).is_ok())
+        self.user.as_ref().is_none_or(|user| accounts.role(&user.identity) == Some(user.role))
+            && (self.needs.is_empty()
+                || self.needs.check_for(identity, &snapshot.catalog, &accounts).is_ok())
     }
 
     /// Moves to another version of the catalog, unless one of its definitions differs there.
@@ -74,6 +75,8 @@ impl Basis {
             Namespace::Relation => {
                 self.names.iter().any(|it| it.eq_ignore_ascii_case(last_part(name)))
                     || matches!(catalog.exact_relation(name), Some(Relation::View(_)))
+                    // A plan has the labels of the enums of its columns.
+                    || catalog.exact_table(name).is_some_and(|table| table.enum_labels().is_some())
                     || snapshot
                         .catalog
                         .exact_table(name)
