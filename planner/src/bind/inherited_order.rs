@@ -28,9 +28,9 @@ pub(crate) enum RowOrder {
 }
 
 /// Rows with a hidden column for each of their sort keys.
-struct Ordered {
-    plan: LogicalPlan,
-    keys: Vec<SortExpr>,
+pub(super) struct Ordered {
+    pub(super) plan: LogicalPlan,
+    pub(super) keys: Vec<SortExpr>,
 }
 
 /// Rewrites a plan whose subqueries still have their sorts, and removes those without a LIMIT.
@@ -106,7 +106,7 @@ impl Ordered {
 }
 
 /// Adds the keys of a plan's order to its columns. Returns `None` if it has no order.
-fn ordered(plan: &LogicalPlan) -> Result<Option<Ordered>> {
+pub(super) fn ordered(plan: &LogicalPlan) -> Result<Option<Ordered>> {
     if let LogicalPlan::Sort(sort) = plan {
         // The keys of a sort that was added here may already have such names.
         let name = |index: usize| format!("{KEY}{}", sort.input.schema().fields().len() + index);

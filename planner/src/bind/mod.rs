@@ -19,6 +19,7 @@ mod inherited_order;
 mod managed;
 mod materialized;
 mod metadata;
+mod ordered_effects;
 mod pattern;
 mod pinned;
 mod probe;
@@ -109,7 +110,8 @@ pub(crate) fn bind_scanning(
 ) -> Result<LogicalPlan> {
     let mut binder = Binder { follows, scans, ..Binder::new(context) };
     binder.options.sql_parser.enable_subquery_sort_elimination = !context.is_postgres();
-    let mut plan = binder.with_versions(|binder| binder.query(query))?;
+    let mut plan =
+        ordered_effects::order_effects(binder.with_versions(|binder| binder.query(query))?)?;
     if context.is_postgres() {
         plan = inherited_order::inherit_order(plan, order)?;
     }

@@ -68,6 +68,11 @@ pub(crate) fn is_call(part: &Expr) -> bool {
     matches!(part, Expr::ScalarFunction(call) if call.func.aliases() == [super::PG_CATALOG])
 }
 
+/// Returns whether an expression calls such a function that has an effect or observes one, as `nextval` does.
+pub(crate) fn is_effect(part: &Expr) -> bool {
+    is_call(part) && part.is_volatile_node()
+}
+
 /// Returns the lines of `signatures.txt`, and the functions of the catalog in that form.
 pub(crate) fn signature_lines() -> impl Iterator<Item = &'static str> {
     static OF_CATALOG: LazyLock<Vec<String>> = LazyLock::new(|| {

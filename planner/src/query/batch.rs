@@ -20,7 +20,7 @@ use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
-use super::{arrival, constants};
+use super::{arrival, constants, effects};
 use crate::context::QueryContext;
 use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlErrors, fail, unsupported};
@@ -107,7 +107,10 @@ impl BatchPlan {
         if is_serial {
             how.order = how.order.min(JoinOrder::Connected);
         }
-        let mut optimized = optimized(with_parameters(&plan)?.as_ref().unwrap_or(&plan), how)?;
+        let generic = with_parameters(&plan)?;
+        let optimize = |plan: &LogicalPlan| optimized(plan, how);
+        let mut optimized =
+            effects::optimize_with_effects(generic.as_ref().unwrap_or(&plan), optimize)?;
         if super::recent::reads_system(&plan) {
             // A guard would join the time bound of the logs to the predicate that it stands for.
             optimized = with_filters_at_sources(optimized)?;
@@ -119,8 +122,11 @@ impl BatchPlan {
             .data;
         let optimized = context.session.client.with_rows(optimized, context)?;
         let filtered = with_filters_at_sources(constants::hide_equalities(optimized)?)?;
-        let parallelism =
-            if is_serial { 1 } else { context.session.settings.parallelism().unwrap_or(1) };
+        let parallelism = if is_serial || effects::are_ordered(&plan)? {
+            1
+        } else {
+            context.session.settings.parallelism().unwrap_or(1)
+        };
         let query =
             Arc::new(BatchQuery { plan: with_sources(filtered, rejects)?.into(), parallelism });
         Ok(Self { plan, query })

@@ -5,6 +5,7 @@ mod assign;
 mod batch;
 mod constants;
 mod cursors;
+mod effects;
 mod final_rows;
 mod index_uses;
 mod insert;

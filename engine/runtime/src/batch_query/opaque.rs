@@ -3,18 +3,29 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
+use datafusion::functions::math::expr_fn::random;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit, when,
+};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{BinaryExpr as PhysicalBinary, Literal};
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 /// Rewrites such expressions to equal ones that DataFusion does not analyze.
 pub(super) fn hide_from_analysis(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut uses_order = false;
+    plan.walk_with_subqueries(|node| {
+        uses_order |= matches!(
+            node,
+            LogicalPlan::Sort(_) | LogicalPlan::Window(_) | LogicalPlan::Aggregate(_)
+        );
+        Ok(TreeNodeRecursion::Continue)
+    })?;
     let changed = plan.replace_up_with_subqueries(|mut node| {
         if let LogicalPlan::Filter(filter) = &mut node {
             filter.predicate = hide_comparisons(std::mem::take(&mut filter.predicate));
@@ -22,12 +33,25 @@ pub(super) fn hide_from_analysis(plan: LogicalPlan) -> Result<LogicalPlan> {
         let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
         let hidden = node.replace_expressions(|expr| {
             let name = names.save(&expr);
-            let hidden = expr.transform_up(|part| Ok(hide_time_of_day(part, &schema)))?;
+            let hidden = expr.transform_up(|part| match &part {
+                Expr::ScalarFunction(call)
+                    if uses_order && part.is_volatile_node() && !call.args.is_empty() =>
+                {
+                    hide_constant_arguments(part).map(Transformed::yes)
+                }
+                _ => Ok(hide_time_of_day(part, &schema)),
+            })?;
             Ok(hidden.update_data(|expr| name.restore(expr)))
         })?;
         Ok(Transformed::yes(hidden.data))
     })?;
     Ok(changed.data)
+}
+
+/// Gives a volatile call an operand that is not constant. DataFusion takes a call with constant arguments, such
+/// as `nextval('s')`, for a constant. Only the first branch is evaluated, and the second keeps the nullability.
+fn hide_constant_arguments(call: Expr) -> Result<Expr> {
+    when(random().lt(lit(2.0_f64)), call.clone()).otherwise(call)
 }
 
 /// Passes a cast from TIMESTAMP to TIME through an integer. DataFusion assumes that every cast between
