@@ -50,8 +50,10 @@ impl SemanticsVersion {
     pub const V3: Self = Self(3);
     /// Casts, simplifications, whole rows and some functions are corrected.
     pub const V4: Self = Self(4);
+    /// Named windows, the order within aggregates, and rows that fail in joins and subqueries are corrected.
+    pub const V5: Self = Self(5);
     /// The version of new queries.
-    pub const CURRENT: Self = Self::V4;
+    pub const CURRENT: Self = Self::V5;
 }
 
 impl Default for SemanticsVersion {

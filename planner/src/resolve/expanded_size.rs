@@ -1,4 +1,4 @@
-//! The size of a query after its views and WITH queries are expanded.
+//! The size of a query after its views, WITH queries and grouping sets are expanded.
 //!
 //! Each use of a view is planned as a copy of it. A chain of views that each use the previous one
 //! twice therefore doubles in size with every view.
@@ -6,7 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{ObjectName, ObjectNamePart, Query, Select, Spanned, Visitor};
+use rainstorm_core::semantics::SemanticsVersion;
+use sqlparser::ast::{
+    Expr, GroupByExpr, ObjectName, ObjectNamePart, Query, Select, Spanned, Visitor,
+};
+use sqlparser::tokenizer::Span;
 
 use crate::context::Session;
 use crate::error::{SqlError, unsupported};
@@ -14,12 +18,22 @@ use crate::visit::visit;
 
 /// The maximum number of SELECTs that a query may expand to.
 const SELECTS_MAX: usize = 5000;
+/// The maximum number of grouping sets in one GROUP BY, as in PostgreSQL.
+const GROUPING_SETS_MAX: usize = 4096;
 
-/// Rejects a query that expands to too many SELECTs. This takes time in proportion to its text.
+/// Rejects a query that expands to too many SELECTs or grouping sets. This takes time in proportion to its text.
 ///
 /// # Errors
 /// `Unsupported`, naming the limit.
 pub(crate) fn check_expanded_size(session: &Session, query: &Query) -> Result<(), SqlError> {
+    if session.settings.semantics().version >= SemanticsVersion::V5
+        && let ControlFlow::Break(span) = visit(query, &mut GroupingSets)
+    {
+        let message =
+            format!("GROUP BY with more than {GROUPING_SETS_MAX} grouping sets is not supported");
+        let help = "a CUBE can have 12 elements; list the sets that you need in GROUPING SETS";
+        return Err(unsupported(span, message).with_help(help));
+    }
     if selects(session, query, &mut BTreeMap::new()) <= SELECTS_MAX {
         return Ok(());
     }
@@ -112,4 +126,33 @@ impl Visitor for Counter<'_> {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// Finds a SELECT with too many grouping sets.
+struct GroupingSets;
+
+impl Visitor for GroupingSets {
+    type Break = Span;
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<Span> {
+        match &select.group_by {
+            GroupByExpr::Expressions(keys, _) if sets_of_all(keys) > GROUPING_SETS_MAX => {
+                ControlFlow::Break(select.group_by.span())
+            }
+            _ => ControlFlow::Continue(()),
+        }
+    }
+}
+
+/// Counts the grouping sets of a list of keys.
+fn sets_of_all(keys: &[Expr]) -> usize {
+    let sets_of = |key: &Expr| match key {
+        Expr::Cube(elements) => 2_usize.saturating_pow(elements.len() as u32),
+        Expr::Rollup(elements) => elements.len() + 1,
+        Expr::GroupingSets(sets) => {
+            sets.iter().map(|set| sets_of_all(set)).fold(0, usize::saturating_add)
+        }
+        _ => 1,
+    };
+    keys.iter().map(sets_of).fold(1, usize::saturating_mul)
 }

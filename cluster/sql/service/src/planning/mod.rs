@@ -24,6 +24,7 @@ use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
+use rainstorm_membership::MembershipRef;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::settings::TimelineUse;
@@ -73,6 +74,7 @@ pub(crate) struct ScriptPlanner {
     pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
+    members: MembershipRef,
     files: Arc<dyn ObjectStore>,
     /// The stores of the tables whose columns are inferred.
     storage: Storage,
@@ -92,6 +94,7 @@ impl ScriptPlanner {
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
+            members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
             writer: node.writer.clone(),
             hosts: OnceLock::new(),

@@ -165,7 +165,7 @@ impl Planned {
     }
 
     /// Returns all jobs, with their semantics.
-    fn jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+    pub(super) fn jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         let jobs = self.steps.iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.as_ref()),
             _ => None,

@@ -56,7 +56,7 @@ impl ScriptPlanner {
         let first = self.plan_as(&session, request, &kept).await;
         let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
         if is_stopped || request.restore.is_none() && request.from.is_empty() {
-            return first;
+            return Ok(self.runnable_by_all(first?, &session, request, kept).await);
         }
         let mut started = self.started(&session, request, first.as_ref().ok(), resumed).await?;
         if resumed.is_some() {
@@ -74,16 +74,41 @@ impl ScriptPlanner {
         };
         let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
         if started.version == SemanticsVersion::CURRENT || has_no_job {
-            return current;
+            return Ok(self.runnable_by_all(current?, &session, request, started).await);
         }
         let old = self.plan_as(&session, request, &started).await?;
         let old = Planned { keeps_old_results: true, ..old };
         Ok(match current {
-            Ok(current) if are_equal(old.durable_jobs(), current.durable_jobs()) => current,
+            Ok(current) if are_equal(old.durable_jobs(), current.durable_jobs()) => {
+                self.runnable_by_all(current, &session, request, started).await
+            }
             // What the script defines outlives its jobs.
             Ok(current) => Planned { session: current.session, ..old },
             Err(_) => old,
         })
+    }
+
+    /// Plans the jobs of a script with the previous version during a rolling upgrade. A worker of
+    /// the previous release lacks the corrected functions, and its master cannot resume such a job.
+    async fn runnable_by_all(
+        &self,
+        current: Planned,
+        session: &Session,
+        request: &ExecuteRequest,
+        started: Started,
+    ) -> Planned {
+        if current.jobs().next().is_none() || !self.members.has_release("0.4") {
+            return current;
+        }
+        let has_checkpoint = started.choices.is_some();
+        let previous = Started { version: SemanticsVersion::V4, ..started };
+        match self.plan_as(session, request, &previous).await {
+            Ok(old) if are_equal(old.jobs(), current.jobs()) => {
+                Planned { semantics: old.semantics, ..current }
+            }
+            Ok(old) if !has_checkpoint => Planned { keeps_old_results: true, ..old },
+            _ => current,
+        }
     }
 
     async fn plan_as(

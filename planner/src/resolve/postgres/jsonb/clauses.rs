@@ -3,6 +3,7 @@
 //!
 //! DISTINCT and set operations become GROUP BY, which `normalize::jsonb_groups` completes.
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, Ident, NamedWindowDefinition, NamedWindowExpr, OrderBy,
     OrderByKind, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier, TableFactor,
@@ -12,6 +13,7 @@ use sqlparser::ast::{
 use super::to_key;
 use crate::parse::snippet;
 use crate::resolve::Resolver;
+use crate::resolve::postgres::query::nulls_last;
 use crate::resolve::postgres::select::value_of;
 use crate::resolve::postgres::template::literal;
 use crate::resolve::scope::{Columns, OutputColumn, Scope};
@@ -111,6 +113,9 @@ impl Resolver<'_> {
                     to_key(key);
                 }
                 self.order_by_labels(&kind, [key]);
+            }
+            if self.is_postgres() && self.version() >= SemanticsVersion::V5 {
+                window.order_by.iter_mut().for_each(nulls_last);
             }
             self.translate_all(&mut window.window_frame, scope);
         }
