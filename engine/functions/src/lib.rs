@@ -66,6 +66,8 @@ pub use internal::interval_order::{
     INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, interval_length,
     intervals_in_days,
 };
+#[doc(hidden)]
+pub use internal::join_key::{JOIN_KEY, join_key};
 pub use internal::like_escape::{LIKE_PATTERN, like_pattern};
 pub use internal::normalize_floats::{EQUAL_FLOATS, EQUAL_NANS, holds_floats};
 pub use internal::ordinality::WITH_ORDINALITY;
@@ -87,6 +89,8 @@ pub use scalar::current_watermark::with_current_watermark;
 pub use scalar::datetime::calendar::DEFAULT_PATTERN;
 pub use scalar::datetime::conversion::{TO_TIMESTAMP_IN_ZONE, TO_TIMESTAMP_IN_ZONE_V3};
 pub use scalar::datetime::current_time::is_current_time;
+#[doc(hidden)]
+pub use scalar::datetime::current_time::is_row_time;
 #[doc(hidden)]
 pub use scalar::datetime::current_time::with_current_time;
 pub use scalar::datetime::fields::{FLINK_CEIL, FLINK_EXTRACT, FLINK_FLOOR};
@@ -143,6 +147,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(any::functions());
     functions.extend(scalar::type_of::functions());
     functions.extend(change_weight::functions());
+    functions.push(internal::join_key::function());
     functions.extend(element::functions());
     functions.extend(scalar::current_watermark::functions());
     functions.extend(ordinality::functions());

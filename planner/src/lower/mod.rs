@@ -27,6 +27,7 @@ use rainstorm_core::graph::{
     ChangelogMode, CollectErrorsSpec, JobGraph, JobSettings, LimitSpec, OperatorSpec,
     split_window_aggregates,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::dead_letters::add_checks;
@@ -66,6 +67,7 @@ pub(crate) struct Lowering<'a> {
     errors: Option<CollectErrorsSpec>,
     rejects: &'a Rejects,
     settings: &'a JobSettings,
+    version: SemanticsVersion,
     parallelism: usize,
     /// The kind of output that the current query must produce.
     results: Results,
@@ -106,6 +108,7 @@ impl<'a> Lowering<'a> {
         plans: impl IntoIterator<Item = &'b LogicalPlan>,
         rejects: &'a Rejects,
         settings: &'a JobSettings,
+        version: SemanticsVersion,
         parallelism: usize,
     ) -> Result<Self> {
         let plans: Vec<_> = plans.into_iter().collect();
@@ -122,6 +125,7 @@ impl<'a> Lowering<'a> {
             errors: None,
             reads_stream: false,
             settings,
+            version,
             parallelism,
             results: Results::Changes,
             longer_ttl: None,

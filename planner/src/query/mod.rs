@@ -258,9 +258,10 @@ fn select_job(
         let plan = rewrite(output.plan, results, false, Optimization::of(context, query))?;
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
-        let mut lowering = Lowering::new([&plan], rejects, &settings, parallelism)?
-            .taking(share)
-            .for_view(context.session.settings.is_view());
+        let mut lowering =
+            Lowering::new([&plan], rejects, &settings, context.semantics().version, parallelism)?
+                .taking(share)
+                .for_view(context.session.settings.is_view());
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;
         let (graph, bounded, mut warnings) = lowering.finish()?;
         warnings.extend(time_predicates::warning(&plan)?.filter(|_| !bounded));

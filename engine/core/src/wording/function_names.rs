@@ -10,6 +10,9 @@ use datafusion::logical_expr::Operator;
 /// `as_written(value, text)` returns `value`. `text` keeps a cast visible in the name that
 /// DataFusion derives for the expression.
 pub const AS_WRITTEN: &str = "as_written";
+
+/// `join_key(value, substitute)` returns `value`. If a view skips the row's error, the key is `substitute`.
+pub const JOIN_KEY: &str = "join_key";
 /// `assign(value, typed NULL, table, column)` casts a value for INSERT, by the assignment rules of
 /// the SQL standard. Fractions are rounded or truncated as by CAST. A value that does not fit is an
 /// error that names the table and the column.

@@ -28,7 +28,7 @@ use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
 use self::function_names::{
     AS_WRITTEN, ASSIGN, ASSIGN_V4, CHAINS, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS,
-    INTERVAL_TIMES, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name,
+    INTERVAL_TIMES, JOIN_KEY, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name,
     arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
@@ -170,7 +170,9 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
     if arithmetic_operator(call.name()).is_some() || is_operator {
         return None;
     }
-    if [AS_WRITTEN, EQUAL_FLOATS, EQUAL_NANS, RENAME_FIELDS, SORT_KEY].contains(&call.name()) {
+    if [AS_WRITTEN, EQUAL_FLOATS, EQUAL_NANS, JOIN_KEY, RENAME_FIELDS, SORT_KEY]
+        .contains(&call.name())
+    {
         return Some(expression_sql(call.args().first()?));
     }
     if call.name() == "get_field"

@@ -9,6 +9,7 @@ pub(crate) mod cast;
 pub(crate) mod change_weight;
 pub(crate) mod floor_cast;
 pub(crate) mod interval_order;
+pub(crate) mod join_key;
 pub(crate) mod like_escape;
 pub(crate) mod normalize_floats;
 pub(crate) mod ordinality;

@@ -116,6 +116,7 @@ const INTERNAL: &[&str] = &[
     INTERVAL_LENGTH,
     INTERVAL_OF_KEY,
     INTERVAL_TIMES,
+    super::JOIN_KEY,
     LIKE_PATTERN,
     RENAME_FIELDS,
     super::SIMILAR_TO,

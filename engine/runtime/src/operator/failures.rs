@@ -104,12 +104,40 @@ impl Failures {
             Ok(result) => return Ok(Some((batch, result))),
             Err(error) => error,
         };
-        let weight = |row| batch.weights().map_or(1, |weights| weights.value(row));
-        // The other weights stand for changes that no retraction undoes.
-        let copies = |row| Some(i64::from(weight(row))).filter(|copies| copies.abs() == 1);
+        let copies = |row| copies_of(&batch, row);
         let passes = self.set_aside(&batch, error, &copies, &|some| compute(some).map(drop))?;
         let rest = batch.filter(&passes)?;
         if rest.is_empty() { Ok(None) } else { compute(&rest).map(|result| Some((rest, result))) }
+    }
+
+    /// Like [`evaluate`](Self::evaluate), but a row that fails is reported and then given to `fallback`. It
+    /// is left out only if that fails too. Returns runs of rows in their order, with their results.
+    ///
+    /// # Errors
+    /// Those of `compute`, unless the policy is to skip.
+    pub(crate) fn evaluate_or(
+        &mut self,
+        batch: Batch,
+        compute: &dyn Fn(&Batch) -> Result<RecordBatch>,
+        fallback: &dyn Fn(&Batch) -> Result<RecordBatch>,
+    ) -> Result<Vec<(Batch, RecordBatch)>> {
+        let error = match compute(&batch) {
+            Ok(result) => return Ok(vec![(batch, result)]),
+            Err(error) => error,
+        };
+        let copies = |row| copies_of(&batch, row);
+        let passes = self.set_aside(&batch, error, &copies, &|some| compute(some).map(drop))?;
+        let passes = |row: &u32| passes.value(*row as usize);
+        let rows: Vec<u32> = (0..batch.num_rows() as u32).collect();
+        let mut unreported = Self { policy: self.policy, ..Self::default() };
+        let mut runs = Vec::new();
+        for run in rows.chunk_by(|row, next| passes(row) == passes(next)) {
+            let some = batch.take(&UInt32Array::from(run.to_vec()))?;
+            runs.extend(
+                unreported.evaluate(some, if passes(&run[0]) { compute } else { fallback })?,
+            );
+        }
+        Ok(runs)
     }
 
     /// Finds the rows on which `check` fails by bisection, after it has failed with `error` on the
@@ -315,6 +343,12 @@ impl WaitingRows {
         let own = self.schema.fields().iter().map(|field| field.data_type());
         own.eq(columns.iter().map(Array::data_type))
     }
+}
+
+/// Returns the signed multiplicity of a row, or `None` for a change that no retraction undoes.
+fn copies_of(batch: &Batch, row: usize) -> Option<i64> {
+    let weight = batch.weights().map_or(1, |weights| weights.value(row));
+    Some(i64::from(weight)).filter(|copies| copies.abs() == 1)
 }
 
 /// Adds the first values of `columns` to an error's message, as in `for the row (id = 7, n = 0)`.

@@ -15,10 +15,12 @@ use rainstorm_core::graph::{
     AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec,
     WindowSpec,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{Zone, is_instant};
 use rainstorm_core::wording::with_sql_types;
 use rainstorm_functions::{CHANGE_WEIGHT, aggregate_name};
 
+use super::shared_order::share_order;
 use crate::lower::expr::{columns_of, renumber};
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of, operator_fields};
@@ -141,6 +143,9 @@ impl Lowering<'_> {
         for (index, expr) in aggregate.aggr_expr.iter().enumerate() {
             let output = Arc::clone(&aggregate.schema.fields()[groups.len() + index]);
             calls.push(self.call(call_of(expr)?, output, &input, logical)?);
+        }
+        if known.changes == ChangelogMode::Retract && self.version >= SemanticsVersion::V5 {
+            share_order(&mut calls);
         }
         for call in &calls {
             for column in columns_of(exprs_of(call)) {

@@ -73,10 +73,13 @@ impl Lowering<'_> {
         let left = left.assign_windows(&mut self.flow)?;
         let right = right.assign_windows(&mut self.flow)?;
         let kept = join.on.iter().enumerate().filter(|(index, _)| !leave_out.contains(index));
-        let (left_exprs, right_exprs): (Vec<_>, Vec<_>) =
-            kept.map(|(_, (left, right))| (unaliased(left), unaliased(right))).unzip();
-        let left_keys = self.keys(&left, &left_exprs, join.left.schema())?;
-        let right_keys = self.keys(&right, &right_exprs, join.right.schema())?;
+        let pairs =
+            kept.map(|(_, (left, right))| (unaliased(left).clone(), unaliased(right).clone()));
+        let mut exprs = pairs.unzip::<_, _, Vec<_>, Vec<_>>().into();
+        let schemas = [&**join.left.schema(), join.right.schema()];
+        self.mark_outer_keys(&mut exprs, schemas, join.join_type, join.null_equality)?;
+        let left_keys = self.keys(&left, &exprs[0], join.left.schema())?;
+        let right_keys = self.keys(&right, &exprs[1], join.right.schema())?;
         let (left, left_on) = left.compact(&mut self.flow, &left_keys)?;
         let (right, right_on) = right.compact(&mut self.flow, &right_keys)?;
         let (left, right) = (self.with_a_column(left)?, self.with_a_column(right)?);
@@ -97,11 +100,11 @@ impl Lowering<'_> {
     fn keys(
         &self,
         side: &Relation,
-        exprs: &[&Expr],
+        exprs: &[Expr],
         schema: &DFSchemaRef,
     ) -> Result<Vec<(Arc<dyn PhysicalExpr>, FieldRef)>> {
         let nodes = side.schema(&self.flow)?;
-        let key = |expr: &&Expr| {
+        let key = |expr: &Expr| {
             let key = side.expr(&self.flow, expr, schema)?;
             let field = match expr {
                 Expr::Column(column) => {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use datafusion::common::JoinType;
+use datafusion::common::NullEquality;
 use datafusion::error::Result;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
 use rainstorm_core::connector::SourceMode;
 use rainstorm_core::graph::{
@@ -31,7 +32,11 @@ impl Lowering<'_> {
         self.check_temporal_join(join, known, timed)?;
         let VersionChoice { on, left_time, right_time, order_by, exists, filter, .. } =
             &join.choice;
-        let (left_keys, right_keys): (Vec<Expr>, Vec<Expr>) = on.iter().cloned().unzip();
+        let mut keys = on.iter().cloned().unzip::<_, _, Vec<_>, Vec<_>>().into();
+        let schemas = [&**join.left.schema(), join.right.schema()];
+        let nulls = NullEquality::NullEqualsNothing;
+        self.mark_outer_keys(&mut keys, schemas, join.choice.join_type, nulls)?;
+        let [left_keys, right_keys] = keys;
         let ordering = order_by.iter().map(|sort| &sort.expr);
         let of_left: Vec<_> = left_keys.iter().chain(left_time).cloned().collect();
         let of_right: Vec<_> =

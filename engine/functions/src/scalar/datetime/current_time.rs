@@ -87,6 +87,12 @@ pub fn is_current_time(name: &str) -> bool {
     FUNCTIONS.iter().any(|(known, _)| known.eq_ignore_ascii_case(name))
 }
 
+/// Returns whether a function of the current time advances within a transaction in every dialect.
+#[must_use]
+pub fn is_row_time(name: &str) -> bool {
+    ["current_row_timestamp", "proctime"].contains(&crate::sql_name(name))
+}
+
 thread_local! {
     /// The processing time of the batch that this thread is evaluating.
     static BATCH_TIME: Cell<Option<TimestampMs>> = const { Cell::new(None) };

@@ -6,10 +6,11 @@ use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::zip::zip;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::ScalarValue;
-use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::memory::generated;
 use rainstorm_core::{Error, Result};
+use rainstorm_functions::JOIN_KEY;
 
 use crate::operator::{Output, Transform};
 
@@ -19,6 +20,8 @@ pub(crate) struct Project {
     schema: SchemaRef,
     /// Whether only the key of a retraction is used.
     has_deletions: bool,
+    /// The same projection with substitutes for the keys of an outer join, if it computes such keys.
+    without_keys: Option<Box<Self>>,
 }
 
 impl Project {
@@ -31,7 +34,16 @@ impl Project {
             let columns = schema.fields().len();
             return Err(Error::Internal(format!("{} expressions, {columns} columns", exprs.len())));
         }
-        Ok(Self { exprs: exprs.to_vec(), schema: Arc::clone(schema), has_deletions: false })
+        let plain = |exprs| Self {
+            exprs,
+            schema: Arc::clone(schema),
+            has_deletions: false,
+            without_keys: None,
+        };
+        let substituted = exprs.iter().map(|expr| substitute_of(expr).unwrap_or(expr)).cloned();
+        let has_keys = exprs.iter().any(|expr| substitute_of(expr).is_some());
+        let without_keys = has_keys.then(|| Box::new(plain(substituted.collect())));
+        Ok(Self { without_keys, ..plain(exprs.to_vec()) })
     }
 
     fn evaluate(&self, batch: &Batch) -> Result<RecordBatch> {
@@ -54,6 +66,11 @@ impl Project {
     }
 }
 
+/// Returns the value that the key of an outer join has in a row whose error is skipped.
+fn substitute_of(expr: &Arc<dyn PhysicalExpr>) -> Option<&Arc<dyn PhysicalExpr>> {
+    expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == JOIN_KEY)?.args().get(1)
+}
+
 /// Evaluates an expression only for the chosen rows. The others get NULL, or a zero if the field is
 /// not nullable.
 fn evaluate_only(
@@ -71,9 +88,13 @@ fn evaluate_only(
 
 impl Transform for Project {
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
-        let Some((batch, rows)) = out.failures.evaluate(batch, |rows| self.evaluate(rows))? else {
-            return Ok(());
-        };
+        let compute = |rows: &Batch| self.evaluate(rows);
+        if let Some(without_keys) = self.without_keys.as_ref().filter(|_| out.failures.skips()) {
+            let runs =
+                out.failures.evaluate_or(batch, &compute, &|rows| without_keys.evaluate(rows))?;
+            return runs.into_iter().try_for_each(|(batch, rows)| out.push(batch.with_rows(rows)?));
+        }
+        let Some((batch, rows)) = out.failures.evaluate(batch, compute)? else { return Ok(()) };
         out.push(batch.with_rows(rows)?)
     }
 
