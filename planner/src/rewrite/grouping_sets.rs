@@ -13,14 +13,20 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, ScalarValue, not_impl_err};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::count::count;
-use datafusion::logical_expr::utils::{grouping_set_to_exprlist, powerset};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::utils::{
+    conjunction, grouping_set_to_exprlist, merge_schema, powerset,
+};
 use datafusion::logical_expr::{
     Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, ident, lit, when,
 };
 use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::semantics::SemanticsVersion;
 
+use super::{can_fail, filtered};
 use crate::inspect::internal_name;
 use crate::stream::{Results, derive};
+use crate::walk::{any_expression, any_node};
 
 /// The name of the internal column that holds the id of a row's set.
 const SET: &str = "grouping set";
@@ -31,13 +37,26 @@ const KEYS_MAX: usize = 48;
 ///
 /// # Errors
 /// If there are too many keys or sets.
-pub(super) fn expand_grouping_sets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(super) fn expand_grouping_sets(
+    plan: LogicalPlan,
+    version: SemanticsVersion,
+) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() else {
         return Ok(Transformed::no(plan));
     };
     let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
-    let sets = Sets { aggregate, ids: ids(sets, &keys)?, keys };
+    let mut sets = Sets {
+        aggregate,
+        ids: ids(sets, &keys)?,
+        keys: keys.into_iter().cloned().collect(),
+        calls: aggregate.aggr_expr.clone(),
+        computed: Vec::new(),
+        fails_once: version >= SemanticsVersion::V5 && any_node(&plan, has_fallible_part)?,
+    };
+    if sets.fails_once {
+        sets.compute_fallible_parts();
+    }
     let mut all = LogicalPlanBuilder::from(sets.grouped()?);
     if may_be_empty(&aggregate.input)? {
         let has_no_keys = |id: &&u64| id.trailing_ones() as usize >= sets.keys.len();
@@ -81,13 +100,66 @@ fn may_be_empty(input: &LogicalPlan) -> Result<bool> {
     Ok(known.bounded || known.changes == ChangelogMode::Retract)
 }
 
+fn has_fallible_part(node: &LogicalPlan) -> Result<bool> {
+    let schema = merge_schema(&node.inputs());
+    any_expression(node, |expr| Ok(can_fail(expr, &schema)))
+}
+
 struct Sets<'a> {
     aggregate: &'a Aggregate,
-    keys: Vec<&'a Expr>,
+    keys: Vec<Expr>,
+    calls: Vec<Expr>,
     ids: Vec<u64>,
+    /// The parts of the keys and calls that are computed before the rows are repeated.
+    computed: Vec<Expr>,
+    /// Whether a row can fail. It must then fail in one operator, so that a view lists one error.
+    fails_once: bool,
 }
 
 impl Sets<'_> {
+    /// Replaces the keys, arguments and filters that can fail with computed columns.
+    fn compute_fallible_parts(&mut self) {
+        let schema = self.aggregate.input.schema();
+        let mut compute = |expr: &mut Expr, filter: Option<&Expr>| {
+            if expr.any_column_refs() && can_fail(expr, schema) {
+                let name = internal_name(format!("value {}", self.computed.len() + 1), &[schema]);
+                let value = std::mem::replace(expr, ident(&name));
+                self.computed.push(filtered(value, filter, schema).alias(name));
+            }
+        };
+        for key in &mut self.keys {
+            compute(key, None);
+        }
+        for (number, call) in self.calls.iter_mut().enumerate() {
+            let mut plain = call.clone().unalias_nested().data;
+            let Expr::AggregateFunction(AggregateFunction { params, .. }) = &mut plain else {
+                continue;
+            };
+            let order = params.order_by.iter_mut().map(|key| &mut key.expr);
+            for argument in params.args.iter_mut().chain(order) {
+                compute(argument, params.filter.as_deref());
+            }
+            if let Some(filter) = &mut params.filter {
+                compute(filter, None);
+            }
+            *call = plain.alias(self.aggregate.schema.field(self.keys.len() + 1 + number).name());
+        }
+    }
+
+    fn set_column(&self) -> String {
+        internal_name(SET.to_owned(), &[self.aggregate.input.schema()])
+    }
+
+    /// Returns the input with the computed columns, and with the list of all ids.
+    fn rows(&self) -> Result<LogicalPlanBuilder> {
+        let input = &self.aggregate.input;
+        let ids = self.ids.iter().map(|id| self.id(*id)).collect::<Result<Vec<_>>>()?;
+        let ids = ScalarValue::new_list_nullable(&ids, &self.id(0)?.data_type());
+        let ids = lit(ScalarValue::List(ids)).alias(self.set_column());
+        let columns = input.schema().iter().map(Expr::from).chain(self.computed.clone());
+        LogicalPlanBuilder::from(input.as_ref().clone()).project(columns.chain([ids]))
+    }
+
     /// Casts a set id to the type of its column.
     fn id(&self, id: u64) -> Result<ScalarValue> {
         ScalarValue::from(id).cast_to(self.aggregate.schema.field(self.keys.len()).data_type())
@@ -95,11 +167,11 @@ impl Sets<'_> {
 
     /// Returns the groups of all sets: keys, id, aggregates.
     fn grouped(&self) -> Result<LogicalPlan> {
-        let Aggregate { input, aggr_expr, .. } = self.aggregate;
-        let name = |name: String| internal_name(name, &[input.schema()]);
-        let (zero, set) = (self.id(0)?, name(SET.to_owned()));
+        let name = |name: String| internal_name(name, &[self.aggregate.input.schema()]);
+        let zero = self.id(0)?;
+        let set = self.set_column();
         let mut groups = Vec::new();
-        for (index, key) in self.keys.iter().copied().enumerate() {
+        for (index, key) in self.keys.iter().enumerate() {
             let bit = 1 << (self.keys.len() - 1 - index);
             groups.push(if self.ids.iter().all(|id| id & bit == 0) {
                 key.clone()
@@ -110,12 +182,10 @@ impl Sets<'_> {
                     .alias(name(format!("{} or all", key.schema_name())))
             });
         }
-        let ids = self.ids.iter().map(|id| self.id(*id)).collect::<Result<Vec<_>>>()?;
-        let ids = lit(ScalarValue::List(ScalarValue::new_list_nullable(&ids, &zero.data_type())));
-        let grouped = LogicalPlanBuilder::from(input.as_ref().clone())
-            .project(input.schema().iter().map(Expr::from).chain([ids.alias(&set)]))?
+        let grouped = self
+            .rows()?
             .unnest_column(Column::new_unqualified(&set))?
-            .aggregate(groups.into_iter().chain([ident(&set)]), aggr_expr.clone())?;
+            .aggregate(groups.into_iter().chain([ident(&set)]), self.calls.clone())?;
         let columns = grouped.schema().iter().map(Expr::from).collect();
         numbered(grouped, columns)
     }
@@ -124,10 +194,20 @@ impl Sets<'_> {
     fn total_of_nothing(&self, id: u64) -> Result<LogicalPlan> {
         const ROWS: &str = "rows in all";
         let Aggregate { input, aggr_expr, schema, .. } = self.aggregate;
-        let calls = aggr_expr.iter().cloned().chain([count(lit(true)).alias(ROWS)]);
-        let total = LogicalPlanBuilder::from(input.as_ref().clone())
-            .aggregate(Vec::<Expr>::new(), calls)?
-            .filter(ident(ROWS).eq(lit(0_i64)))?;
+        let mut rows = LogicalPlanBuilder::from(input.as_ref().clone());
+        let mut counted = vec![lit(true)];
+        if self.fails_once {
+            // Reading the same columns as the groups keeps both inputs equal, so that they share their operators.
+            rows = self.rows()?;
+            counted.extend(self.keys.iter().cloned().chain([ident(self.set_column())]));
+        }
+        let name = |number| if number == 0 { ROWS.to_owned() } else { format!("{ROWS} {number}") };
+        let is_empty = (0..counted.len()).map(|number| ident(name(number)).eq(lit(0_i64)));
+        let counts =
+            counted.into_iter().enumerate().map(|(at, value)| count(value).alias(name(at)));
+        let total = rows
+            .aggregate(Vec::<Expr>::new(), self.calls.iter().cloned().chain(counts))?
+            .filter(conjunction(is_empty).unwrap_or(lit(true)))?;
         let keys = schema.fields()[..self.keys.len()].iter();
         let nulls = keys.map(|key| ScalarValue::try_from(key.data_type()).map(lit));
         let mut columns = nulls.collect::<Result<Vec<_>>>()?;

@@ -44,7 +44,7 @@ use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::optimize_batch;
-pub(crate) use self::expression::fallible::can_fail;
+pub(crate) use self::expression::fallible::{can_fail, node_can_fail};
 pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
 pub(crate) use self::joins::{JoinOrder, is_delta_join, with_delta_joins};
@@ -156,7 +156,7 @@ pub(crate) fn rewrite(
     let has_ttl = how.has_ttl || joins::has_ttl_hint(&plan)?;
     let plan = recursion::plan_recursions(plan, how.recursion_limits)?;
     let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan, how.simplify)?)?;
-    let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
+    let plan = walk(plan, &[&|plan| grouping_sets::expand_grouping_sets(plan, how.version)], &[])?;
     let plan = run(rules(&plan, how)?, staged::compile_staged_expressions(plan, how.simplify)?)?;
     let plan = volatile::project_volatile_calls(plan, results)?;
     let order = if has_ttl { how.order.min(JoinOrder::Connected) } else { how.order };

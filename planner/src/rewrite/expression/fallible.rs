@@ -14,7 +14,7 @@ pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
 }
 
 /// Returns whether one node of an expression can fail, ignoring its children.
-pub(in crate::rewrite) fn node_can_fail(expr: &Expr, schema: &DFSchema) -> bool {
+pub(crate) fn node_can_fail(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::ScalarFunction(call) => call_can_fail(call, schema),
         Expr::HigherOrderFunction(_) => true,
