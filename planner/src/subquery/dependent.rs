@@ -34,6 +34,7 @@ use super::keyed::Keyed;
 use super::outer_join::is_repeatable;
 use super::pull_up::{Usage, can_pull_up};
 use super::references::{free_columns, is_dependent, is_lateral, rename_free_columns};
+use super::unread_rows::{filter_outer_rows, guard_expressions, needs_outer_values};
 use super::{by_key, lateral};
 use crate::inspect::free_name;
 use crate::stream::{Watermark, conjuncts, node_of};
@@ -49,7 +50,13 @@ pub(crate) fn join_dependent_subqueries(
     version: SemanticsVersion,
     functions: &Registry,
 ) -> Result<LogicalPlan> {
-    let rewritten = plan.rewrite_down(|node| {
+    let rewritten = plan.rewrite_down(|mut node| {
+        if let LogicalPlan::Filter(filter) = &node
+            && version >= SemanticsVersion::V5
+            && let Some(filtered) = filter_outer_rows(filter)?
+        {
+            node = filtered;
+        }
         if let LogicalPlan::Join(join) = &node {
             let joined = lateral(join, version, functions)?;
             return Ok(joined.map_or(Transformed::no(node), Transformed::yes));
@@ -64,11 +71,9 @@ pub(crate) fn join_dependent_subqueries(
             return Ok(Transformed::no(node));
         }
         with_parts_joined(node.clone(), &|part, input| {
-            let guard = if version >= SemanticsVersion::V4 && has_unnest(part)? {
-                guard_of(part, &node)
-            } else {
-                None
-            };
+            let is_guarded =
+                plan_of(part).map_or(Ok(false), |query| needs_guard(query, &outer, version));
+            let guard = if is_guarded? { guard_of(part, &node) } else { None };
             Enclosing { outer: &outer, input, guard, version, functions }.of(part)
         })
     })?;
@@ -79,16 +84,26 @@ pub(crate) fn join_dependent_subqueries(
     Ok(rewritten.data.rewrite_up(|node| node.recompute_schema().map(Transformed::yes))?.data)
 }
 
-/// Returns whether an expression is a subquery with UNNEST or another set-returning function.
-fn has_unnest(part: &Expr) -> Result<bool> {
+fn plan_of(part: &Expr) -> Option<&LogicalPlan> {
     let (Expr::Exists(Exists { subquery, .. })
     | Expr::InSubquery(InSubquery { subquery, .. })
     | Expr::SetComparison(SetComparison { subquery, .. })
     | Expr::ScalarSubquery(subquery)) = part
     else {
-        return Ok(false);
+        return None;
     };
-    any_node(&subquery.subquery, |node| Ok(matches!(node, LogicalPlan::Unnest(_))))
+    Some(&subquery.subquery)
+}
+
+/// Returns whether a subquery can fail, or has UNNEST or another set-returning function.
+fn needs_guard(
+    query: &LogicalPlan,
+    outer: &LogicalPlan,
+    version: SemanticsVersion,
+) -> Result<bool> {
+    let is_unnest = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_)));
+    Ok(version >= SemanticsVersion::V4 && any_node(query, is_unnest)?
+        || version >= SemanticsVersion::V5 && needs_outer_values(query, outer)?)
 }
 
 fn lateral(
@@ -172,8 +187,14 @@ impl Enclosing<'_> {
     }
 
     /// Decorrelates a subquery, unless other rules handle its form. They are not relied on for a
-    /// LATERAL join inside it whose left side reads the outer values.
+    /// LATERAL join inside it whose left side reads the outer values, nor if it can fail.
     fn unless(&self, is_left_to_others: bool, query: &LogicalPlan) -> Result<Option<Decorrelated>> {
+        if self.version >= SemanticsVersion::V5
+            && needs_outer_values(query, self.outer)?
+            && let Ok(decorrelated) = self.decorrelate(&guard_expressions(query)?)
+        {
+            return Ok(Some(decorrelated));
+        }
         if !is_left_to_others {
             return self.decorrelate(query).map(Some);
         }

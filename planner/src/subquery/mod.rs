@@ -16,3 +16,4 @@ pub(crate) mod predicates;
 mod pull_up;
 pub(crate) mod references;
 pub(crate) mod scalar;
+mod unread_rows;
