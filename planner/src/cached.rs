@@ -13,15 +13,17 @@ use datafusion::logical_expr::{
 };
 use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::graph::{BatchQuery, QueryTable};
-use rainstorm_core::semantics::Semantics;
+use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
+use rainstorm_functions::is_row_time;
 
 use crate::indexed::{Arguments, Node, is_shallow};
 use crate::lower::physical;
 use crate::parameters::Parameters;
 use crate::prepared::shape::Shape;
 use crate::steps::{Step, TimedStep};
+use crate::walk::has_expression;
 use crate::write::{Transient, WritePlan};
 
 /// A larger plan is not cached, because its parameters are bound on a thread with an ordinary stack.
@@ -72,6 +74,14 @@ impl CachedPlan {
             }
             _ => return None,
         };
+        // A cached plan has one current time, which in this dialect is that of its transaction.
+        let is_row_time =
+            |part: &Expr| matches!(part, Expr::ScalarFunction(call) if is_row_time(call.name()));
+        let has_row_time =
+            |query: &Arc<BatchQuery>| has_expression(&query.plan, is_row_time).unwrap_or(true);
+        if semantics.dialect == Dialect::Postgres && queries.iter().any(has_row_time) {
+            return None;
+        }
         let mut relations = Vec::new();
         queries.iter().all(|query| note_relations(query, &mut relations)).then_some(())?;
         Some(Self {

@@ -6,6 +6,7 @@
 
 mod cancel;
 mod counting_join;
+mod current_time;
 mod disk;
 mod error_context;
 mod join_sides;
@@ -26,21 +27,17 @@ mod wide_constants;
 mod wide_rows;
 mod window_memory;
 
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
-use arrow::datatypes::Field;
-use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
-use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -58,6 +55,8 @@ use rainstorm_functions::{is_current_time, with_current_time};
 use rainstorm_macros::boxed;
 use tokio_util::sync::CancellationToken;
 
+#[doc(hidden)]
+pub use self::current_time::{at_time, at_transaction_time};
 pub use self::join_sides::with_small_sides_held;
 use self::memory::BudgetPool;
 use self::order::shows_order;
@@ -222,7 +221,9 @@ async fn start(
     cancelled: CancellationToken,
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
-    let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
+    let plan = with_current_time(connectors.clock.now_ms(), || {
+        current_time::at_one_time((*query.plan).clone(), is_current_time)
+    })?;
     let plan = over::prepared(wide_constants::counted(plan)?)?;
     let plan = opaque::hide_from_analysis(plan)?;
     let plan = with_tables(plan, in_order, &connectors, &counts)?;
@@ -280,54 +281,6 @@ async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<d
     config.options_mut().optimizer.repartition_sorts = false;
     let state = SessionStateBuilder::new_from_existing(state.clone()).with_config(config).build();
     state.query_planner().create_physical_plan(plan, &state).await
-}
-
-/// Returns a query whose current-time functions return this time.
-///
-/// # Errors
-/// If such a function fails.
-#[doc(hidden)]
-pub fn at_time(query: &BatchQuery, now_ms: i64) -> Result<BatchQuery> {
-    let plan = with_current_time(now_ms, || at_one_time((*query.plan).clone()))?;
-    Ok(BatchQuery { plan: plan.into(), parallelism: query.parallelism })
-}
-
-/// Replaces current-time functions with literals, so that all rows see the same time.
-fn at_one_time(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let mut known: BTreeMap<String, ScalarValue> = BTreeMap::new();
-    let mut at_one_time = |expr: Expr| {
-        let Expr::ScalarFunction(call) = &expr else { return Ok(Transformed::no(expr)) };
-        if !call.args.is_empty() || !is_current_time(call.name()) {
-            return Ok(Transformed::no(expr));
-        }
-        let value = match known.get(call.name()) {
-            Some(value) => value.clone(),
-            None => known.entry(call.name().to_owned()).or_insert(value_now(&call.func)?).clone(),
-        };
-        Ok(Transformed::yes(Expr::Literal(value, None)))
-    };
-    let changed = plan.replace_up_with_subqueries(|node| {
-        let names = NamePreserver::new(&node);
-        node.replace_expressions(|expr| {
-            let name = names.save(&expr);
-            let changed = expr.transform_up(&mut at_one_time)?;
-            Ok(changed.update_data(|expr| name.restore(expr)))
-        })
-    })?;
-    Ok(changed.data)
-}
-
-/// Calls a function without arguments.
-fn value_now(function: &ScalarUDF) -> Result<ScalarValue> {
-    let kind = function.return_type(&[])?;
-    let value = function.invoke_with_args(ScalarFunctionArgs {
-        args: Vec::new(),
-        arg_fields: Vec::new(),
-        number_rows: 1,
-        return_field: Arc::new(Field::new(function.name(), kind, false)),
-        config_options: Arc::default(),
-    })?;
-    ScalarValue::try_from_array(&value.to_array(1)?, 0)
 }
 
 /// Replaces each [`QueryTable`] with a readable [`BatchTable`].

@@ -320,7 +320,7 @@ impl ScriptPlanner {
         reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
-        let zones = steps.iter().map(|timed| timed.semantics.zone).collect();
+        let step_semantics = steps.iter().map(|timed| timed.semantics).collect();
         let (steps, timeouts): (Vec<_>, _) =
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
@@ -352,7 +352,7 @@ impl ScriptPlanner {
             timeouts,
             semantics,
             keeps_old_results: false,
-            zones,
+            step_semantics,
             reads,
             job_name,
             settings,

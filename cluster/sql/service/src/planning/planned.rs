@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use rainstorm_catalog::{Catalog, Change, Conflict, Namespace};
 use rainstorm_core::semantics::Semantics;
-use rainstorm_core::time::Zone;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::pg_catalog::Host;
@@ -51,8 +50,8 @@ pub(crate) struct Planned {
     pub(crate) semantics: Vec<Semantics>,
     /// Whether it keeps results of an earlier release that have been corrected since.
     pub(crate) keeps_old_results: bool,
-    /// The session time zone of each step.
-    pub(crate) zones: Vec<Zone>,
+    /// The dialect and the time zone of each step.
+    pub(crate) step_semantics: Vec<Semantics>,
     /// How it reads, until a step says otherwise.
     pub(crate) reads: ReadSettings,
     /// The name that `pipeline.name` gives it.
@@ -116,7 +115,7 @@ impl Planned {
             timeouts: vec![step.timeout],
             semantics: Vec::new(),
             keeps_old_results: false,
-            zones: vec![step.semantics.zone],
+            step_semantics: vec![step.semantics],
             reads: self.reads,
             job_name: None,
             settings: self.settings.clone(),
@@ -151,7 +150,7 @@ impl Planned {
         let kept: Vec<bool> = self.steps.iter().map(keeps).collect();
         retain(&mut self.steps, &kept);
         retain(&mut self.timeouts, &kept);
-        retain(&mut self.zones, &kept);
+        retain(&mut self.step_semantics, &kept);
     }
 
     /// Returns the limits of transactions that its session has after it.

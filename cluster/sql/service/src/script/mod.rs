@@ -82,7 +82,6 @@ use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_core::semantics::Semantics;
-use rainstorm_core::time::Zone;
 use rainstorm_core::{Epoch, JobId};
 use rainstorm_jobs::record::Definitions;
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, RestorePoint};
@@ -308,8 +307,8 @@ pub(crate) struct ScriptRun {
     semantics: Vec<Semantics>,
     /// The `statement-timeout` of each step; empty if the script runs without its client.
     timeouts: Vec<Option<Duration>>,
-    /// The session time zone of each step.
-    zones: Vec<Zone>,
+    /// The dialect and the time zone of each step.
+    step_semantics: Vec<Semantics>,
     /// The inputs for planning its jobs at another parallelism.
     replan_inputs: Arc<ReplanInputs>,
     /// The steps that take checkpoints, if the script is named.
@@ -373,7 +372,7 @@ impl ScriptRun {
             definitions: planned.definitions.clone(),
             semantics: planned.semantics.clone(),
             timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
-            zones: planned.zones.clone(),
+            step_semantics: planned.step_semantics.clone(),
             replan_inputs: Arc::clone(&planned.replan_inputs),
             durable_steps: Vec::new(),
             first_bounded: None,
@@ -398,11 +397,13 @@ impl ScriptRun {
     async fn steps(&self, steps: Vec<Step>, events: &Events) -> Result<(), Stop> {
         let mut background = FuturesUnordered::new();
         let (mut number, mut taker) = (0, None);
-        for (index, step) in steps.into_iter().enumerate() {
+        for (index, mut step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
             let timeout = self.timeouts.get(index).copied().flatten();
             let warnings = ViewWarnings::of(&step);
-            let zone = self.zones.get(index).copied().unwrap_or_default();
+            let Semantics { dialect, zone, .. } =
+                self.step_semantics.get(index).copied().unwrap_or_default();
+            self.fix_time(&mut step, dialect)?;
             let step = match (taker.take(), step) {
                 (Some(Step::Copy(file)), query) => {
                     self.copy(*file, (number, query), timeout, events).boxed()

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicU64;
 use arrow::array::RecordBatch;
 use futures::FutureExt as _;
 use rainstorm_core::batch::record_batch;
-use rainstorm_core::time::{Zone, with_shown_zone};
+use rainstorm_core::time::{TimestampMs, Zone, with_shown_zone};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::cached::Action;
 use rainstorm_planner::indexed::{Arguments, Node};
@@ -18,6 +18,7 @@ use rainstorm_planner::users::User;
 use rainstorm_planner::write::{WriteKind, WritePlan};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Progress};
+use rainstorm_runtime::batch_query::at_transaction_time;
 use rainstorm_timeline::{Timeline, Timestamp};
 use tokio::sync::mpsc;
 
@@ -65,6 +66,8 @@ struct Run<'a> {
     timeline: Arc<Timeline>,
     floor: Floor,
     transaction: Option<Arc<Transaction>>,
+    /// The value of `now()`.
+    now: TimestampMs,
 }
 
 /// Aborts a transaction when it is dropped, because its statement has failed or has been cancelled.
@@ -141,7 +144,8 @@ impl Scripts {
         if matches!(current, Current::Lost) || !transaction.as_ref().is_none_or(is_usual) {
             return Ok(None);
         }
-        let Some((kept, input)) = self.input_of(asked, &state, filling).await else {
+        let now = self.statement_time(transaction.as_deref(), state.settings.semantics().dialect);
+        let Some((kept, input)) = self.input_of(asked, &state, filling, now).await else {
             return Ok(None);
         };
         if matches!(input, Input::Values(_)) && asked.statement.text().len() > SHORT_BYTES {
@@ -154,7 +158,7 @@ impl Scripts {
         else {
             return Ok(None);
         };
-        let run = Run { scripts: self, kept: &kept, timeline, floor, transaction };
+        let run = Run { scripts: self, kept: &kept, timeline, floor, transaction, now };
         let answer = match (&kept.plan.action, &kept.plan.node, input) {
             (Action::Write(write), _, Input::Values(rows)) => {
                 run.write(Arc::clone(write), Rows::Given(rows), client, alterations).boxed().await
@@ -180,8 +184,8 @@ impl Scripts {
         asked: Asked<'_>,
         state: &SessionState,
         filling: Filling<'_>,
+        now: TimestampMs,
     ) -> Option<(Arc<KeptPlan>, Input)> {
-        let now = self.node.clock.now_ms();
         if let Some(insert) = ValuesInsert::of(asked.statement, asked.values)
             && !asked.statement.text().contains("${")
             && let Some(kept) = self.kept_values_plan(asked, &insert, state, filling).boxed().await
@@ -322,7 +326,12 @@ impl Run<'_> {
             WriteKind::Insert if plan.relations.is_empty() => Some(Arc::clone(write)),
             // The query of DO UPDATE has parameters too.
             WriteKind::Upsert if plan.relations.is_empty() => match plan.step(arguments)?.step {
-                Step::Write(bound) => Some(bound.into()),
+                Step::Write(mut bound) => {
+                    for query in bound.queries_mut() {
+                        at_transaction_time(query, self.now).ok()?;
+                    }
+                    Some(bound.into())
+                }
                 _ => None,
             },
             _ => None,

@@ -78,6 +78,7 @@ impl Scripts {
                     id.clone(),
                     timeline,
                     self.sessions.clients.of(request),
+                    self.node.clock.now_ms(),
                 );
                 if send(events, Event::Message("BEGIN".to_owned())).await.is_ok() {
                     events.closed().await;

@@ -40,6 +40,7 @@ impl Scripts {
             id.clone(),
             Arc::clone(&timeline),
             self.sessions.clients.of(&request),
+            self.node.clock.now_ms(),
         );
         request.variables.insert(IMPLICIT_VARIABLE.to_owned(), id);
         request.variables.insert(OWN_VARIABLE.to_owned(), String::new());

@@ -9,6 +9,7 @@
 //! - `statement`: makes a statement with several writes atomic
 //! - `reading`: what the statements of a transaction see
 //! - `migration`: statements that change a definition together with rows
+//! - `time`: the value of `now()`
 //! - `state`: one transaction
 
 pub(in crate::script) mod alterations;
@@ -22,6 +23,7 @@ pub(in crate::script) mod state;
 pub(in crate::script) mod statement;
 mod steps;
 mod table_locks;
+mod time;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -29,6 +31,7 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
+use rainstorm_core::time::TimestampMs;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::transaction::TransactionStep;
 use rainstorm_timeline::Timeline;
@@ -152,8 +155,14 @@ impl Transactions {
         open.filter(|transaction| transaction.is_implicit).ok_or_else(lost)
     }
 
-    fn begin_implicit(&self, id: String, timeline: Arc<Timeline>, client: Option<Arc<Client>>) {
-        let mut transaction = Transaction::new(id.clone(), timeline, self.owner(None, client));
+    fn begin_implicit(
+        &self,
+        id: String,
+        timeline: Arc<Timeline>,
+        client: Option<Arc<Client>>,
+        now: TimestampMs,
+    ) {
+        let mut transaction = Transaction::new(id.clone(), timeline, self.owner(None, client), now);
         transaction.is_implicit = true;
         lock(&self.open).insert(id, Arc::new(transaction));
     }

@@ -8,6 +8,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_catalog::Catalog;
 use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
+use rainstorm_core::time::TimestampMs;
 use rainstorm_planner::transaction::Isolation;
 use rainstorm_planner::write::WritePlan;
 use rainstorm_relation::{Part, Snapshot};
@@ -26,6 +27,7 @@ use crate::sql_state;
 pub(in crate::script) struct Transaction {
     pub(in crate::script) id: String,
     pub(in crate::script) is_implicit: bool,
+    pub(super) began_ms: TimestampMs,
     pub(super) timeline: Arc<Timeline>,
     /// Keeps the writes with which it may conflict.
     pub(super) watch: Arc<WriteWatch>,
@@ -139,10 +141,16 @@ impl TableChanges {
 }
 
 impl Transaction {
-    pub(super) fn new(id: String, timeline: Arc<Timeline>, locks: Arc<Owner>) -> Self {
+    pub(super) fn new(
+        id: String,
+        timeline: Arc<Timeline>,
+        locks: Arc<Owner>,
+        began_ms: TimestampMs,
+    ) -> Self {
         Self {
             id,
             is_implicit: false,
+            began_ms,
             watch: Arc::new(timeline.recent_writes().watch()),
             timeline,
             locks,
@@ -159,7 +167,7 @@ impl Transaction {
             watch: Arc::clone(&self.watch),
             definitions: Arc::new(Mutex::new(lock(&self.definitions).take())),
             state: Mutex::new(std::mem::take(&mut *lock(&self.state))),
-            ..Self::new(id, Arc::clone(&self.timeline), Arc::clone(&self.locks))
+            ..Self::new(id, Arc::clone(&self.timeline), Arc::clone(&self.locks), self.began_ms)
         }
     }
 

@@ -52,7 +52,7 @@ impl ScriptRun {
     /// Returns a transaction that only one statement knows. Dropping it rolls it back.
     pub(in crate::script) fn begin_own(&self, timeline: Arc<Timeline>) -> Arc<Transaction> {
         let locks = self.scripts.sessions.transactions.owner(None, self.session.client.clone());
-        Arc::new(Transaction::new(String::new(), timeline, locks))
+        Arc::new(Transaction::new(String::new(), timeline, locks, self.scripts.node.clock.now_ms()))
     }
 
     /// Commits a transaction from [`begin_own`](Self::begin_own).

@@ -76,7 +76,7 @@ impl ScriptRun {
             explicit
         } else {
             let locks = transactions.owner(None, self.session.client.clone());
-            Transaction::new(open.id, scripts.timeline().await?, locks)
+            Transaction::new(open.id, scripts.timeline().await?, locks, scripts.node.clock.now_ms())
         };
         transaction.set_isolation(open.isolation);
         *lock(&self.session.transaction) =
