@@ -44,7 +44,6 @@ class Server:
     def __init__(self, connection: Any, grammar: Grammar) -> None:
         self.connection = connection
         self.grammar = grammar
-        connection.execute("SET TIME ZONE 'UTC'")
 
     def query(self, expressions: list[Expression]) -> str:
         """Selects expressions from one row that has the columns that they name."""

@@ -1,6 +1,7 @@
 """A generated expression has PostgreSQL's value and type, is refused, or has a listed difference.
 
-`EXPRESSIONS` sets their number, and `FIRST_EXPRESSION` the seed of the first.
+`EXPRESSIONS` sets their number, and `FIRST_EXPRESSION` the seed of the first. `STATEMENTS` sets the
+number of statements that have such an expression in another clause.
 """
 
 import os
@@ -8,12 +9,15 @@ from collections import Counter
 from pathlib import Path
 
 import psycopg
+import pytest
+from clauses import Clauses, Leaves
 from database import Database
 from expressions import Grammar
 from postgres import postgres_server
 from postgres_comparison import (
     EQUAL,
     INTERNAL_ERROR,
+    REFUSED,
     UNEXPLAINED,
     Comparison,
     Server,
@@ -23,6 +27,9 @@ from postgres_differences import RULES
 
 FIRST = int(os.environ.get("FIRST_EXPRESSION", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("EXPRESSIONS", "200")))
+STATEMENTS = int(os.environ.get("STATEMENTS", "150"))
+# The number of expressions after which the table gets other values.
+REFILL = 20
 # The number of expressions that PostgreSQL gets at once.
 CHUNK = 200
 DATABASE = "CREATE DATABASE oracle TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'"
@@ -40,10 +47,11 @@ def verdicts(comparison, grammar):
         )
 
 
-def test_expressions_have_the_values_of_postgresql(rainstorm):
+@pytest.fixture
+def connections(rainstorm):
+    """Ours and PostgreSQL's."""
     rainstorm.environment["RAINSTORM_PG_DIALECT"] = "postgres"
     database = Database(rainstorm)
-    grammar = Grammar()
     # The manual describes the differences from this version.
     with postgres_server("fsync=off", version=15) as postgres:
         postgres.sql(DATABASE)
@@ -51,14 +59,40 @@ def test_expressions_have_the_values_of_postgresql(rainstorm):
             psycopg.connect(database.address(), autocommit=True) as ours,
             psycopg.connect(postgres.address, dbname="oracle", autocommit=True) as theirs,
         ):
-            comparison = Comparison(Server(ours, grammar), Server(theirs, grammar))
-            found = list(verdicts(comparison, grammar))
+            for connection in ours, theirs:
+                connection.execute("SET TIME ZONE 'UTC'")
+            yield ours, theirs
+    assert not any("panicked" in rainstorm.log(node) for node in rainstorm.nodes)
+
+
+def test_expressions_have_the_values_of_postgresql(connections):
+    grammar = Grammar()
+    comparison = Comparison(*(Server(connection, grammar) for connection in connections))
+    found = list(verdicts(comparison, grammar))
     counts = Counter(verdict.name for verdict in found)
     print(*(f"{count:7} {name}" for name, count in counts.most_common()), sep="\n")
     faults = [verdict for verdict in found if verdict.name in (UNEXPLAINED, INTERNAL_ERROR)]
     assert not faults, "\n".join(map(str, faults[:20]))
     assert counts[EQUAL] > 0.75 * len(SEEDS), counts
-    assert not any("panicked" in rainstorm.log(node) for node in rainstorm.nodes)
+
+
+def test_each_clause_has_the_result_of_postgresql_with_new_and_cached_plans(connections):
+    clauses = Clauses(*connections, Leaves(Grammar()))
+    found, seed = [], FIRST
+    while len(found) < STATEMENTS:
+        if seed == FIRST or seed % REFILL == 0:
+            clauses.fill(seed // REFILL)
+        found.extend(clauses.outcomes(seed))
+        seed += 1
+    counts = Counter(outcome.verdict for outcome in found)
+    print(*(f"{count:7} {name}" for name, count in counts.most_common()), sep="\n")
+    in_clauses = [outcome for outcome in found if outcome.clause != "SELECT"]
+    refused = {(o.clause, o.ours.error[:70]): o for o in in_clauses if o.verdict == REFUSED}
+    print(*refused.values(), sep="\n")
+    faults = [outcome for outcome in found if outcome.verdict in (UNEXPLAINED, INTERNAL_ERROR)]
+    print(*faults, sep="\n")
+    assert not faults, f"{len(faults)} statements differ, such as {faults[0]}"
+    assert counts[EQUAL] > 0.75 * len(found), counts
 
 
 def test_the_manual_has_a_row_for_each_listed_difference():
