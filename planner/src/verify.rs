@@ -11,6 +11,8 @@ pub struct Verify {
     pub name: String,
     /// REPAIR.
     pub repairs: bool,
+    /// DELETE EXTRA ROWS: the repair of a sink also deletes rows that others may need.
+    pub deletes_extra_rows: bool,
     /// How it is verified.
     pub method: Method,
 }
@@ -26,14 +28,15 @@ pub enum Method {
     None(String),
 }
 
-/// Two queries that must have the same rows at one timestamp. Their columns have the same types, and their
-/// rows are sorted by `exact` and then by `floats`, ascending and with NULL first.
+/// Two queries that must have the same rows at one timestamp. Their rows are sorted by `exact` and then by
+/// `floats`, ascending and with NULL first.
 #[derive(Debug)]
 pub struct RowCheck {
     /// The id of the view or the sink.
     pub view: String,
-    /// The rows that it should have, and those that it has. If a sink has documents, the first query
-    /// has the unsorted rows of its relation, and the second only says how documents are sorted.
+    /// The rows that it should have, and those that it has, with the types in which they are compared. For a
+    /// sink, the first query has the declared types, and the server sorts its rows once they have the form of
+    /// the second. If the sink has documents, the second query only says how they are sorted.
     pub queries: [Arc<BatchQuery>; 2],
     /// The columns that must be equal. The key of a sink comes first.
     pub exact: Vec<usize>,

@@ -139,6 +139,33 @@ def test_planted_differences_are_found_and_repaired(api, targets, valkey):
     assert "repair it again after RESUME" in str(result(api.run(repair))["warnings"])
 
 
+def test_a_repair_leaves_the_documents_of_others(api, targets, index, valkey):
+    api.sql("CREATE TABLE u (id INT PRIMARY KEY, v STRING); INSERT INTO u VALUES (3, '3')")
+    for name, target in targets.items():
+        api.sql(f"CREATE SINK {name} FROM t WITH ({target.options()})")
+        target.put("own", {"id": 8, "v": "8"})
+        target.put("foreign", {"id": 9, "owner": "ada"})
+        assert verdict(api, f"{name} REPAIR") == ("different", 1)
+        assert target.documents().keys() == {"1", "2", "foreign"}
+        assert verdict(api, f"{name} REPAIR DELETE EXTRA ROWS") == ("repaired", 1)
+
+    index.server.call("PUT", f"{index.name}/_alias/{index.name}-alias")
+    for name, options in {
+        "search": index.options().replace(index.name, f"{index.name}-alias"),
+        "hashes": targets["hashes"].options(f"{valkey.url}/0").replace("hash:", "hash:u:"),
+    }.items():
+        api.sql(f"CREATE SINK {name}_too FROM u WITH ({options})")
+        [_, outcome, _, _, detail], *_ = api.sql(f"VERIFY SINK {name} REPAIR")
+        assert outcome == "different" and f"left 1 extra row, because sink '{name}_too'" in detail
+        assert verdict(api, f"{name}_too")[0] == ("equal" if name == "hashes" else "different")
+        assert len(targets[name].documents()) == 3
+
+    strings = targets["strings"]
+    api.sql(f"CREATE SINK apart FROM u WITH ({strings.options(f'{valkey.url}/1')})")
+    strings.put("own", {"id": 8, "v": "8"})
+    assert verdict(api, "strings REPAIR") == ("repaired", 1)
+
+
 def test_refused_documents_are_dead_letters_but_higher_versions_are_not(api, index):
     index.server.call("PUT", index.name, json={"mappings": {"properties": {"v": {"type": "long"}}}})
     create = f"CREATE OR REPLACE SINK s FROM t {FRESH} WITH ({index.options()}"

@@ -204,6 +204,31 @@ def test_verify_repairs_the_rows_of_another_writer(api):
     assert rows(api, "lake.db.s") == [[1, 7], [2, 7]]
 
 
+def test_verify_compares_all_digits_of_a_table(api):
+    api.sql(f"""CREATE TABLE t (at TIMESTAMP(3) PRIMARY KEY, n SMALLINT, c TIME);
+        INSERT INTO t VALUES (TIMESTAMP '2024-01-01 00:00:00', 1, TIME '10:00:00');
+        CREATE SINK s FROM t WITH ({LAKE})""")
+    stored = rows(api, "lake.db.s")
+    api.sql("INSERT INTO lake.db.s VALUES (TIMESTAMP '2024-01-01 00:00:00.000001', 70000, NULL)")
+    assert api.sql("VERIFY SINK s REPAIR")[0][:4] == ["s", "repaired", 1, 1]
+    assert rows(api, "lake.db.s") == stored
+
+
+def test_a_repair_leaves_the_rows_of_a_shared_table(api):
+    api.sql(f"""CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1);
+        CREATE TABLE log (id INT NOT NULL); INSERT INTO log VALUES (2); CREATE DATABASE lake.db;
+        CREATE TABLE lake.db.wide {KEYED}; INSERT INTO lake.db.wide VALUES (2, 2);
+        CREATE SINK wide FROM t WITH ({LAKE});
+        CREATE SINK other FROM log WITH ({LAKE}, 'catalog-table' = 's');
+        CREATE SINK s FROM t WITH ({LAKE})""")
+    for name, reason in (("wide", "column 'n'"), ("s", "sink 'other'")):
+        [_, outcome, _, _, detail], *_ = api.sql(f"VERIFY SINK {name} REPAIR")
+        assert outcome == "different" and "left 1 extra row" in detail and reason in detail
+        assert api.sql(f"SELECT id FROM lake.db.{name} ORDER BY id") == [[1], [2]]
+    assert api.sql("VERIFY SINK wide REPAIR DELETE EXTRA ROWS")[0][1] == "repaired"
+    assert rows(api, "lake.db.wide") == [[1, None]]
+
+
 def test_other_users_reach_tables_only_through_the_definitions_of_admins(api):
     api.sql(f"""CREATE TABLE t (id INT) WITH ({LAKE}); INSERT INTO t VALUES (1);
         CREATE VIEW v AS SELECT * FROM lake.db.t;

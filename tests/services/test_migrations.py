@@ -124,7 +124,12 @@ def migrate(server, rainstorm, schema, migrations):
                     # Other migrations meet a table that is still being copied.
                     if random.random() < 0.3:
                         mirror.flush()
-            assert mirror.verify("SOURCE shop") == {}
+            # Some migrations store a value that does not fit its column.
+            found = mirror.sql("VERIFY SOURCE shop")
+            lossy = {table for table, result, *_ in found if result == "lost"}
+            assert lossy <= {"shop.loans", "shop.members"}, found
+            for table, result, *_ in found:
+                assert result in (("different", "lost") if table in lossy else ("equal",)), found
             for name in VIEWS:
                 assert mirror.verify(f"MATERIALIZED VIEW {name}") == {}
         for name, query in VIEWS.items():

@@ -2,6 +2,7 @@
 
 from contextlib import closing
 
+import pytest
 from mirror import Mirrored
 
 LAST = "SELECT verify_result, differing_rows FROM rainstorm.pipelines WHERE name = '{}'"
@@ -108,6 +109,176 @@ def test_a_key_that_the_table_takes_as_equal_is_not_lost(postgres, rainstorm):
         postgres.sql("UPDATE out SET k = translate(k, 'Ab', 'aB')")
         assert cluster.verify("SINK s REPAIR")["s"].startswith("repaired")
         assert postgres.sql("SELECT * FROM out ORDER BY n") == [("A", 1), ("b", 2)]
+
+
+def test_a_sink_is_compared_with_all_digits_of_its_table(postgres, rainstorm):
+    postgres.sql("""CREATE TABLE out (k numeric PRIMARY KEY, d numeric(10, 3), n numeric,
+        t timestamp, c time, a numeric[], b bytea, x float8)""")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("""CREATE TABLE t (k DECIMAL(5, 2) PRIMARY KEY, d DECIMAL(10, 2), n INT,
+            t TIMESTAMP(3), c TIME, a ARRAY<DECIMAL(5, 2)>, b BYTES, x DOUBLE)""")
+        cluster.sql("""INSERT INTO t VALUES (1.5, 1.25, 7, TIMESTAMP '2024-01-01 00:00:00.7',
+            TIME '10:00:00', ARRAY[1.25], X'005C', 0.3)""")
+        cluster.sql(f"CREATE SINK s FROM t {postgres.jdbc('out')}")
+        rows = "SELECT out::text FROM out"
+        stored = postgres.sql(rows)
+        for change in (
+            "UPDATE out SET d = 1.254",
+            "UPDATE out SET d = 'NaN'",
+            "UPDATE out SET n = 7.4",
+            "UPDATE out SET t = t + '1 microsecond'",
+            "UPDATE out SET t = 'infinity'",
+            "UPDATE out SET c = c + '1 microsecond'",
+            "UPDATE out SET a = '{1.254}'",
+            "UPDATE out SET a = '[0:0]={1.25}'",
+            "UPDATE out SET k = 1.504",
+            "INSERT INTO out (k) VALUES (1.504)",
+        ):
+            postgres.sql(change)
+            assert cluster.verify("SINK s")["s"].startswith("different"), change
+            assert cluster.verify("SINK s REPAIR")["s"].startswith("repaired"), change
+            assert postgres.sql(rows) == stored, change
+        postgres.sql("UPDATE out SET k = 1.5000, n = 7.0, a = '{1.250}', x = 0.1::float8 + 0.2")
+        assert cluster.verify("SINK s") == {}
+
+
+def test_a_repair_leaves_rows_that_others_may_need(postgres, rainstorm):
+    child = "CREATE TABLE {0}_child (id int REFERENCES {0} ON DELETE {1})"
+    postgres.sql(f"""CREATE TABLE wide (id int PRIMARY KEY, n int, name text);
+        CREATE TABLE base (LIKE wide INCLUDING ALL); CREATE VIEW narrow AS SELECT id, n FROM base;
+        CREATE TABLE deleting (id int PRIMARY KEY, n int); {child.format("deleting", "CASCADE")};
+        CREATE TABLE nulling (id int PRIMARY KEY, n int); {child.format("nulling", "SET NULL")}""")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)")
+        for table, reason in (
+            ("wide", "column 'name'"),
+            ("narrow", "column 'name'"),
+            ("deleting", "foreign key of deleting_child"),
+            ("nulling", "foreign key of nulling_child"),
+        ):
+            postgres.sql(f"INSERT INTO {table} VALUES (8, 8), (9, 9)")
+            warnings = cluster.warnings(f"CREATE SINK {table} FROM t {postgres.jdbc(table)}")
+            assert reason in warnings and "REPAIR" not in warnings
+            postgres.sql(f"UPDATE {table} SET n = 0 WHERE id = 1")
+            found = cluster.verify(f"SINK {table} REPAIR")[table]
+            assert found.startswith("different") and "left 2 extra rows" in found
+            assert reason in found
+            rows = f"SELECT id, n FROM {table} ORDER BY id"
+            assert postgres.sql(rows) == [(1, 1), (8, 8), (9, 9)]
+            found = cluster.verify(f"SINK {table} REPAIR DELETE EXTRA ROWS")[table]
+            assert found.startswith("repaired")
+            assert postgres.sql(rows) == [(1, 1)]
+
+
+def test_a_repair_leaves_the_rows_of_another_sink(postgres, rainstorm):
+    user = f"{postgres.database}_writer"
+    postgres.sql(f"""CREATE TABLE sales (id int PRIMARY KEY) PARTITION BY RANGE (id);
+        CREATE TABLE part PARTITION OF sales DEFAULT;
+        CREATE SCHEMA other; CREATE TABLE other.sales (id int PRIMARY KEY);
+        CREATE ROLE {user} LOGIN; GRANT ALL ON sales, part TO {user}""")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("CREATE TABLE north (id INT PRIMARY KEY); INSERT INTO north VALUES (1)")
+        cluster.sql("CREATE TABLE south (id INT PRIMARY KEY); INSERT INTO south VALUES (2)")
+        cluster.sql(f"CREATE SINK own FROM north {postgres.jdbc('sales')}")
+        cluster.sql(f"CREATE SINK apart FROM south {postgres.jdbc('other.sales')}")
+        for table in ("part", "public.SALES"):
+            target = postgres.jdbc(table, user=user).replace("127.0.0.1", "localhost")
+            cluster.sql("DROP SINK IF EXISTS second")
+            warnings = cluster.warnings(f"CREATE SINK second FROM south {target}")
+            assert "sink 'own'" in warnings and "REPAIR" not in warnings
+            assert "sink 'second'" in cluster.verify("SINK own REPAIR")["own"]
+            assert "left 1 extra row," in cluster.verify("SINK second REPAIR")["second"]
+        # The name of the table decides if the other sink cannot log in.
+        postgres.sql(f"ALTER ROLE {user} NOLOGIN")
+        assert "sink 'second'" in cluster.verify("SINK own REPAIR")["own"]
+        assert sorted(postgres.sql("SELECT * FROM sales")) == [(1,), (2,)]
+        cluster.sql("DROP SINK second")
+        assert cluster.verify("SINK own REPAIR")["own"].startswith("repaired")
+        assert postgres.sql("SELECT * FROM sales") == [(1,)]
+
+
+def test_a_repair_that_the_table_ignores_is_not_called_repaired(postgres, rainstorm):
+    postgres.sql("""CREATE TABLE out (id int PRIMARY KEY, n int); CREATE TABLE heap (LIKE out);
+        CREATE FUNCTION ignore() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'""")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)")
+        cluster.sql(f"CREATE SINK s FROM t {postgres.jdbc('out')}")
+        for change, event in (
+            ("INSERT INTO out VALUES (2, 2)", "DELETE"),
+            ("UPDATE out SET n = 0", "UPDATE"),
+            ("DELETE FROM out", "INSERT"),
+        ):
+            postgres.sql(f"""{change};
+                CREATE TRIGGER t BEFORE {event} ON out FOR EACH ROW EXECUTE FUNCTION ignore()""")
+            found = cluster.verify("SINK s REPAIR")["s"]
+            assert found.startswith("different") and "has not kept" in found, event
+            assert cluster.sql(LAST.format("s"))[0][0] == "different"
+            postgres.sql("DROP TRIGGER t ON out")
+            assert cluster.verify("SINK s REPAIR")["s"].startswith("repaired")
+
+        cluster.sql("CREATE TABLE log (id INT, n INT); INSERT INTO log VALUES (1, 1)")
+        cluster.sql(f"CREATE SINK unkeyed FROM log {postgres.jdbc('heap')}")
+        postgres.sql("UPDATE heap SET n = 0")
+        found = cluster.verify("SINK unkeyed REPAIR")["unkeyed"]
+        assert found.startswith("different") and "left 1 extra row, because a sink without" in found
+        assert sorted(postgres.sql("SELECT * FROM heap")) == [(1, 0), (1, 1)]
+
+
+def losses(found):
+    """Returns what each table that VERIFY calls different has lost, without the reasons."""
+    assert all(text.startswith("different") for text in found.values())
+    return {
+        table: [line.split(", because")[0] for line in text.splitlines()[1:]]
+        for table, text in found.items()
+    }
+
+
+@pytest.mark.parametrize("policy", ["isolate", "null", "skip"])
+def test_values_that_a_mirror_of_postgres_has_lost_are_reported(postgres, rainstorm, policy):
+    postgres.sql("""CREATE TABLE t (id int PRIMARY KEY, ends date, at time, rate numeric);
+        INSERT INTO t VALUES (1, '2030-01-01', '10:00:00.123', 0.1), (2, 'infinity', NULL, NULL);
+        CREATE TABLE heap (at time); ALTER TABLE heap REPLICA IDENTITY FULL;
+        INSERT INTO heap VALUES ('10:00:00.1234'), ('10:00:00.1234'), ('10:00:00')""")
+    with closing(Mirrored(postgres, rainstorm)) as mirror:
+        options = f"'on-error' = '{policy}', 'column-types' = 'rate DOUBLE'"
+        mirror.create(f"TABLES (t WITH ({options}), heap)")
+        postgres.sql("""INSERT INTO t VALUES (3, '-infinity', NULL, NULL),
+            (4, NULL, '10:00:00.000001', 0.12345678901234567890123)""")
+        fate = "2 rows skipped" if policy == "skip" else "2 values replaced by NULL"
+        expected = {
+            "shop.t": [
+                f"lost: column 'ends': {fate}",
+                "lost: column 'at': 1 value truncated or rounded",
+                "lost: column 'rate': 1 value truncated or rounded",
+            ],
+            "shop.heap": ["lost: column 'at': 2 values truncated or rounded"],
+        }
+        assert "DATE cannot hold values such as 'infinity'" in str(mirror.verify("SOURCE shop"))
+        assert losses(mirror.verify("SOURCE shop REPAIR")) == expected
+        assert mirror.sql(LAST.format("shop")) == [("different", 5)]
+        postgres.sql("UPDATE t SET ends = NULL, at = NULL, rate = 1 WHERE id > 1; DELETE FROM heap")
+        assert mirror.verify("SOURCE shop") == {}
+
+
+def test_values_that_a_mirror_of_mysql_has_lost_are_reported(mysql, rainstorm):
+    mysql.sql("""SET sql_mode = ''; CREATE TABLE t (id int PRIMARY KEY, day date, span time);
+        CREATE TABLE skipping LIKE t;
+        INSERT INTO t VALUES (1, '0000-00-00', NULL), (2, '2024-00-01', '30:00:00'), (3, NULL, 0);
+        INSERT INTO skipping SELECT * FROM t""")
+    with closing(Mirrored(mysql, rainstorm)) as mirror:
+        mirror.create("TABLES (t, skipping WITH ('on-error' = 'skip'))")
+        mysql.sql("SET sql_log_bin = 0; DELETE FROM t WHERE id = 3")
+        assert losses(mirror.verify("SOURCE shop REPAIR")) == {
+            "shop.t": [
+                "lost: column 'day': 2 values replaced by NULL",
+                "lost: column 'span': 1 value replaced by NULL",
+            ],
+            "shop.skipping": [
+                "lost: column 'day': 1 value replaced by NULL",
+                "lost: column 'span': 1 row skipped",
+            ],
+        }
+        assert mirror.sql("SELECT id FROM shop.t ORDER BY id") == [(1,), (2,)]
 
 
 def test_a_view_that_differs_from_its_query_is_rebuilt(rainstorm):

@@ -153,6 +153,10 @@ impl Sink for TimelineSink {
         self.files.as_stored(rows).await
     }
 
+    async fn normalized(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        self.files.normalized(rows).await
+    }
+
     fn committer(&self) -> Option<&dyn outbox::TableCommitter> {
         self.files.committer()
     }

@@ -130,11 +130,14 @@ impl StatementParser<'_> {
             }
             self.expect("VIEW")?;
         }
-        Ok(statement(PipelineCommand::Verify {
-            name: self.parse_name()?,
-            is_sink,
-            repairs: self.accept("REPAIR"),
-        }))
+        let name = self.parse_name()?;
+        let repairs = self.accept("REPAIR");
+        let deletes_extra_rows = is_sink && repairs && self.accept("DELETE");
+        if deletes_extra_rows {
+            self.expect("EXTRA")?;
+            self.expect("ROWS")?;
+        }
+        Ok(statement(PipelineCommand::Verify { name, is_sink, repairs, deletes_extra_rows }))
     }
 
     /// Parses what follows SHOW, if it is about drafts, sinks or sources.

@@ -44,8 +44,8 @@ impl ScriptPlanner<'_> {
                 .is_some_and(|target| connector.writing().overlap(&own.options, &target.options))
         })?;
         Some(format!(
-            "{sink} shares its index or its prefix with sink '{}', so VERIFY … REPAIR of one can delete the \
-             rows of the other",
+            "{sink} shares its index or its prefix with sink '{}', so VERIFY of one can report the \
+             rows of the other as extra",
             other.name
         ))
     }

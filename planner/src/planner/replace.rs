@@ -115,8 +115,8 @@ impl ScriptPlanner<'_> {
                 Ok(())
             }
             PipelineCommand::Source(name, command) => self.source_command(name, command),
-            PipelineCommand::Verify { name, is_sink, repairs } => {
-                self.verify(name, *is_sink, *repairs)
+            PipelineCommand::Verify { name, is_sink, repairs, deletes_extra_rows } => {
+                self.verify(name, *is_sink, *repairs, *deletes_extra_rows)
             }
             PipelineCommand::ShowSources => {
                 self.push(Step::Pipeline(PipelineStep::ShowSources));

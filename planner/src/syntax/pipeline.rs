@@ -39,6 +39,8 @@ pub enum PipelineCommand {
         is_sink: bool,
         /// REPAIR.
         repairs: bool,
+        /// DELETE EXTRA ROWS.
+        deletes_extra_rows: bool,
     },
     /// SUBSCRIBE with columns, a WHERE or options.
     Subscribe(Subscribe),

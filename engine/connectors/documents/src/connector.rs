@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use rainstorm_core::Error;
-use rainstorm_core::connector::capability::{DocumentStore, Documents, Extensions, OptionRoles};
+use async_trait::async_trait;
+use rainstorm_core::connector::capability::{
+    DocumentStore, Documents, Extensions, OptionRoles, TargetFacts, Verification,
+};
 use rainstorm_core::connector::outbox::Outbox;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, TableOptions,
 };
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionSubject, Options};
+use rainstorm_core::{Error, Result};
 
 use crate::encoder::Encoder;
 use crate::publishing::DocumentTarget;
@@ -23,10 +26,12 @@ use crate::{redis, search};
 /// Writes to an index of OpenSearch.
 pub const OPENSEARCH: DocumentConnector = DocumentConnector {
     name: "opensearch",
+    system: "OpenSearch",
     options: search::options::ALL,
     identity: search::options::IDENTITY,
     needs_key: false,
-    overlap: search::options::overlap,
+    server: &search::options::HOSTS,
+    names_overlap: search::options::names_overlap,
     store: search::Index::parse,
 };
 /// Flink's other name for [`OPENSEARCH`].
@@ -41,10 +46,12 @@ pub const ELASTICSEARCH_7: DocumentConnector =
 /// Writes to the keys under a prefix in Redis.
 pub const REDIS: DocumentConnector = DocumentConnector {
     name: "redis",
+    system: "Redis",
     options: redis::options::ALL,
     identity: redis::options::IDENTITY,
     needs_key: true,
-    overlap: redis::options::overlap,
+    server: &redis::options::URL,
+    names_overlap: redis::options::names_overlap,
     store: redis::Keyspace::parse,
 };
 
@@ -52,12 +59,15 @@ pub const REDIS: DocumentConnector = DocumentConnector {
 #[derive(Debug)]
 pub struct DocumentConnector {
     name: &'static str,
+    system: &'static str,
     options: &'static [OptionSpec],
     /// The options that decide where a row is stored, and in which form.
     identity: &'static [OptionSpec],
     needs_key: bool,
-    /// Returns whether two tables may have the same documents.
-    overlap: fn(&Options, &Options) -> bool,
+    /// The option with the address.
+    server: &'static OptionSpec,
+    /// Returns whether two tables on one server may have the same documents.
+    names_overlap: fn(&Options, &Options) -> bool,
     /// Parses the options, given the connector's name.
     store: fn(&str, &Options) -> OptionResult<Box<dyn Store>>,
 }
@@ -129,7 +139,7 @@ impl Connector for DocumentConnector {
     }
 
     fn overlap(&self, one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
-        (self.overlap)(&Options::new(one), &Options::new(other))
+        one.get(self.server.key) == other.get(self.server.key) && self.may_share_rows(one, other)
     }
 
     fn has_one_writer(&self, _options: &BTreeMap<String, String>) -> bool {
@@ -137,7 +147,12 @@ impl Connector for DocumentConnector {
     }
 
     fn extensions(&self) -> Extensions<'_> {
-        Extensions { option_roles: self, document_store: Some(self), ..Extensions::default() }
+        Extensions {
+            option_roles: self,
+            document_store: Some(self),
+            verification: Some(self),
+            ..Extensions::default()
+        }
     }
 }
 
@@ -158,5 +173,30 @@ impl DocumentStore for DocumentConnector {
         context: &ConnectorContext,
     ) -> OptionResult<Arc<dyn Documents>> {
         Ok(Arc::new(StoredDocuments(self.table(spec, context)?)))
+    }
+}
+
+#[async_trait]
+impl Verification for DocumentConnector {
+    fn system(&self) -> &'static str {
+        self.system
+    }
+
+    fn may_share_rows(
+        &self,
+        one: &BTreeMap<String, String>,
+        other: &BTreeMap<String, String>,
+    ) -> bool {
+        (self.names_overlap)(&Options::new(one), &Options::new(other))
+    }
+
+    async fn inspect(
+        &self,
+        table: &TableOptions,
+        context: &ConnectorContext,
+    ) -> Result<TargetFacts> {
+        let store = (self.store)(self.name, &Options::new(&table.options))?;
+        let id = store.connect(context).await?.id().await;
+        Ok(TargetFacts { ids: id.into_iter().collect(), ..TargetFacts::default() })
     }
 }

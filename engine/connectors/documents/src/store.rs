@@ -85,6 +85,9 @@ pub(crate) trait Connection: Send {
     /// Sends documents with distinct ids in at most one request, and returns the outcome of each.
     async fn write(&mut self, documents: &[&Document], author: Author) -> Result<Vec<Outcome>>;
 
+    /// Identifies the store by whichever address it was reached, unless the server does not tell this user.
+    async fn id(&mut self) -> Option<String>;
+
     /// Returns the number of stored documents.
     async fn count(&mut self) -> Result<i64>;
 

@@ -10,11 +10,12 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::capability::{Documents, document_schema};
 use rainstorm_core::connector::{Committable, SinkWriter};
+use rainstorm_core::json::scan::{Kind, members};
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Error, Result};
 
 use crate::encoder::{Encoder, is_deletion};
-use crate::json::canonical;
+use crate::json::{canonical, content};
 use crate::publishing::deliver;
 use crate::store::{Connection, Document, failure};
 use crate::table::Table;
@@ -32,6 +33,11 @@ impl Documents for StoredDocuments {
     async fn of_rows(&self, rows: RecordBatch) -> Result<RecordBatch> {
         let documents = Encoder::new(&self.0)?.encode(&Batch::insert(rows)).await?;
         comparable(&documents, !self.0.key.is_empty())
+    }
+
+    fn has_other_fields(&self, document: &str) -> bool {
+        let is_other = |key| self.0.columns.fields().find(&content(key)).is_none();
+        Kind::of(document) != Kind::Object || members(document).any(|(key, _)| is_other(key))
     }
 
     async fn count(&self) -> Result<i64> {

@@ -45,7 +45,7 @@ pub(crate) fn iceberg_type(data_type: &DataType) -> Checked<Type> {
         (DataType::Float64, _) => Type::Double,
         (&DataType::Decimal128(precision, scale), _) => Type::Decimal { precision, scale },
         (DataType::Date32, _) => Type::Date,
-        (DataType::Time32(_), _) => Type::Time,
+        (DataType::Time32(_) | DataType::Time64(_), _) => Type::Time,
         (DataType::Timestamp(unit, zone), _) => {
             Type::Timestamp { has_zone: zone.is_some(), has_nanos: *unit == TimeUnit::Nanosecond }
         }
@@ -61,6 +61,24 @@ pub(crate) fn iceberg_type(data_type: &DataType) -> Checked<Type> {
         }
         _ => return Err(format!("Iceberg has no type for {}", type_sql(data_type))),
     })
+}
+
+/// Returns the type that holds every value of the Iceberg type in which a SQL type is stored.
+pub(crate) fn widened(data_type: &DataType) -> DataType {
+    let child = |field: &FieldRef| {
+        Arc::new(field.as_ref().clone().with_data_type(widened(field.data_type())))
+    };
+    match data_type {
+        DataType::Int8 | DataType::Int16 => DataType::Int32,
+        DataType::Time32(_) => DataType::Time64(TimeUnit::Microsecond),
+        DataType::Timestamp(unit, zone) => {
+            DataType::Timestamp((*unit).max(TimeUnit::Microsecond), zone.clone())
+        }
+        DataType::Struct(fields) => DataType::Struct(fields.iter().map(child).collect()),
+        DataType::List(element) => DataType::List(child(element)),
+        DataType::Map(entries, is_sorted) => DataType::Map(child(entries), *is_sorted),
+        other => other.clone(),
+    }
 }
 
 /// Finds declared columns by name. Each result has the declared fields of its structs, in their order.

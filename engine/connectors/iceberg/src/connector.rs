@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use arrow::datatypes::DataType;
 use async_trait::async_trait;
 use datafusion::logical_expr::Expr;
 use futures::FutureExt as _;
 use rainstorm_core::Result;
-use rainstorm_core::connector::capability::{Delivery, Extensions, OptionRoles, ReadEffects};
+use rainstorm_core::connector::capability::{
+    Delivery, Extensions, OptionRoles, ReadEffects, TargetFacts, Verification,
+};
 use rainstorm_core::connector::inference::{ColumnLookup, TableCatalog, TableVersion};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
@@ -16,11 +19,14 @@ use rainstorm_core::graph::{SinkSpec, SourceSpec};
 use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, Options};
 use rainstorm_formats::is_comparison;
 
+use crate::catalog::{Patience, TableHandle};
+use crate::columns::widened;
 use crate::options::{
     AS_OF, BRANCH, CATALOG_OPTIONS, CATALOG_TYPE, DATABASE, DEFAULT_DATABASE, MAINTENANCE,
     MONITOR_INTERVAL, NAME, OPTIONS, PREFIX, REPLACE_ROWS, SNAPSHOT_ID, STREAMING, TABLE, TAG,
     TAGS_UPSERTS, URI, Values, WAREHOUSE,
 };
+use crate::spec::schema::index_of;
 use crate::{listing, options, sink, source};
 
 /// The connector `iceberg`.
@@ -106,6 +112,7 @@ impl Connector for Iceberg {
             read_effects: self,
             delivery: self,
             catalog: Some(self),
+            verification: Some(self),
             ..Extensions::default()
         }
     }
@@ -139,6 +146,40 @@ impl ReadEffects for Iceberg {
 impl Delivery for Iceberg {
     fn commit_interval(&self, values: &Values) -> Option<Duration> {
         options::commit_interval(values).ok()
+    }
+}
+
+#[async_trait]
+impl Verification for Iceberg {
+    fn system(&self) -> &'static str {
+        "Iceberg"
+    }
+
+    fn compared_type(&self, declared: &DataType) -> DataType {
+        widened(declared)
+    }
+
+    fn may_share_rows(&self, one: &Values, other: &Values) -> bool {
+        one.get(TABLE.key) == other.get(TABLE.key)
+    }
+
+    async fn inspect(
+        &self,
+        table: &TableOptions,
+        context: &ConnectorContext,
+    ) -> Result<TargetFacts> {
+        let handle = TableHandle::new(&table.table, &table.options, context)?;
+        let stored =
+            handle.load_with(Patience::Short).await.map_err(|error| handle.named(&error))?;
+        let fields = &stored.metadata.schema().fields;
+        let declared = table.table_schema.fields().iter();
+        let written: Vec<_> = declared.filter_map(|field| index_of(fields, field.name())).collect();
+        let other = (0..fields.len()).find(|index| !written.contains(index));
+        Ok(TargetFacts {
+            ids: vec![stored.metadata.table_uuid.clone()],
+            other_column: other.map(|index| fields[index].name.clone()),
+            cascades_to: None,
+        })
     }
 }
 

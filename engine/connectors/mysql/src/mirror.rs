@@ -291,7 +291,12 @@ async fn send_rows(
     while let Some(batch) = scan.next().await? {
         let rows =
             RecordBatch::try_new(Arc::clone(&table.schema), batch.columns).map_err(permanent)?;
-        let rows = CopiedRows { rows, last_key: batch.last_key, misfits: batch.misfits };
+        let rows = CopiedRows {
+            rows,
+            last_key: batch.last_key,
+            misfits: batch.misfits,
+            altered: batch.altered,
+        };
         sender.send(Ok(Some(rows))).await.map_err(|_| Error::Cancelled)?;
     }
     Ok(())

@@ -329,8 +329,7 @@ pub trait Sink: Debug + Send + Sync {
         None
     }
 
-    /// Returns the sink's committer, if its commits run on a worker. The cluster then calls that
-    /// instead of [`commit`](Self::commit).
+    /// Returns the sink's committer, if its commits run on a worker. It then replaces [`commit`](Self::commit).
     #[doc(hidden)]
     fn committer(&self) -> Option<&dyn outbox::TableCommitter> {
         None
@@ -350,6 +349,15 @@ pub trait Sink: Debug + Send + Sync {
     /// # Errors
     /// `External` or `Invalid`.
     async fn as_stored(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        Ok(rows)
+    }
+
+    /// Gives equal values one spelling, in rows that VERIFY has read from the table.
+    ///
+    /// # Errors
+    /// `External` or `Invalid`.
+    #[doc(hidden)]
+    async fn normalized(&self, rows: RecordBatch) -> Result<RecordBatch> {
         Ok(rows)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
+use rainstorm_core::connector::capability::Verification;
 use rainstorm_core::connector::{Connector, named};
 use serde::{Deserialize, Serialize};
 
@@ -100,6 +101,12 @@ impl TableDefinition {
     pub fn is_sink_of_documents(&self) -> bool {
         let connector = self.sink_connector().and_then(|name| named(&name));
         connector.is_some_and(|connector| connector.document_store().is_some())
+    }
+
+    /// Returns how the table of a sink is verified, if it can be.
+    #[must_use]
+    pub fn sink_verification(&self) -> Option<&'static dyn Verification> {
+        named(&self.sink_connector()?)?.verification()
     }
 
     pub fn sink_target(&self) -> Option<SinkTarget> {

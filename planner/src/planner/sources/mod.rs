@@ -110,7 +110,8 @@ impl ScriptPlanner<'_> {
                 return Ok(());
             }
             (Some(Source { name, record, .. }), &SourceCommand::Verify(repairs)) => {
-                let verify = Verify { name, repairs, method: Method::Source(record.id) };
+                let method = Method::Source(record.id);
+                let verify = Verify { name, repairs, deletes_extra_rows: false, method };
                 self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
                 return Ok(());
             }

@@ -2,15 +2,16 @@
 
 mod doubts;
 
-use std::ops::RangeFrom;
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, cast, ident};
-use rainstorm_catalog::{MaterializedView, Relation, TableDefinition, TableKind, relation_sql};
-use rainstorm_core::connector::capability::document_schema;
+use rainstorm_catalog::{
+    MaterializedView, Relation, TableDefinition, TableKind, relation_sql, undeclared,
+};
+use rainstorm_core::connector::capability::{Verification, document_schema};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkSpec, SinkTarget};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
@@ -36,11 +37,17 @@ fn internal(message: &str) -> SqlErrors {
     SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into()
 }
 
-/// Returns whether a sink writes to a table that can be read and corrected.
-fn has_table(sink: &TableDefinition) -> bool {
-    sink.is_sink_into_catalog()
-        || sink.is_sink_of_documents()
-        || sink.sink_connector().is_some_and(|name| name == "jdbc")
+/// Returns the table of a sink with the types in which it is compared. Its key is not trusted.
+fn as_compared(table: &TableDefinition, verification: &dyn Verification) -> TableDefinition {
+    let columns = table.columns.iter();
+    let columns = columns
+        .map(|column| undeclared(&column.name, verification.compared_type(&column.data_type)));
+    TableDefinition {
+        kind: TableKind::Plain,
+        primary_key: Vec::new(),
+        columns: columns.collect(),
+        ..table.clone()
+    }
 }
 
 impl ScriptPlanner<'_> {
@@ -49,6 +56,7 @@ impl ScriptPlanner<'_> {
         name: &Ident,
         is_sink: bool,
         repairs: bool,
+        deletes_extra_rows: bool,
     ) -> Result<(), SqlErrors> {
         self.check_timeline("VERIFY", name.span)?;
         let view =
@@ -60,7 +68,7 @@ impl ScriptPlanner<'_> {
         })?;
         // Both sides are computed here, so the database's comparisons do not matter.
         mirrored::take_warnings();
-        let verify = Verify { name: view.table.name.clone(), repairs, method };
+        let verify = Verify { name: view.table.name.clone(), repairs, deletes_extra_rows, method };
         self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
         Ok(())
     }
@@ -69,12 +77,10 @@ impl ScriptPlanner<'_> {
     pub(super) fn warn_of_other_rows(&mut self, sink: &MaterializedView, graph: &JobGraph) {
         let _others = privileges::unrestricted();
         let session = self.session_of_view(sink).ok();
-        let Some(session) = session.filter(|session| {
-            has_table(&sink.table) && doubts::of_inputs(&session.catalog, sink).is_none()
-        }) else {
-            return;
-        };
-        if let Ok((table, queries)) = self.queries_of_sink(session, sink, |_| "COUNT(*)".to_owned())
+        let session = session.filter(|session| doubts::of_inputs(&session.catalog, sink).is_none());
+        if let Some(session) = session
+            && let Ok(([table, _], queries)) =
+                self.queries_of_sink(session, sink, |_| "COUNT(*)".to_owned())
         {
             let check =
                 RowCheck { sink: for_repairs(graph, &table), ..self.row_check(sink, queries) };
@@ -84,7 +90,7 @@ impl ScriptPlanner<'_> {
 
     fn method_of(&self, view: &MaterializedView) -> Result<Method, SqlErrors> {
         let mut session = self.session_of_view(view)?;
-        if view.table.is_sink() && !has_table(&view.table) {
+        if view.table.is_sink() && view.table.sink_verification().is_none() {
             return Ok(Method::None(
                 "only a table in PostgreSQL, Iceberg, OpenSearch, Elasticsearch or Redis can be read back".to_owned(),
             ));
@@ -106,19 +112,15 @@ impl ScriptPlanner<'_> {
                     .collect::<Vec<_>>()
                     .join(", ")
             };
-            let (table, queries) = self.queries_of_sink(session, view, list)?;
+            let ([table, compared], queries) = self.queries_of_sink(session, view, list)?;
             let check =
                 RowCheck { sink: for_repairs(&job.graph, &table), ..self.row_check(view, queries) };
             if view.table.is_sink_of_documents() {
                 let key: &[usize] = if table.primary_key.is_empty() { &[] } else { &[0] };
-                return sorted(check, 1.., &document_schema(), key);
+                return sorted(check, None, &document_schema(), key);
             }
-            return sorted(
-                check,
-                0..,
-                &table.schema(),
-                &table.physical_indices(&table.primary_key),
-            );
+            let key = table.physical_indices(&table.primary_key);
+            return sorted(check, Some(&table.schema()), &compared.schema(), &key);
         }
         session.catalog.show_to(&view.record);
         let query = self.resolved(&session, &view.query)?;
@@ -133,7 +135,8 @@ impl ScriptPlanner<'_> {
             .resolved(&session, &format!("SELECT * FROM {}", identifier_sql(&view.table.name)))?;
         let queries = [expected, self.batch_query(&session, &own)?];
         let check = RowCheck { doubt: doubts::of_ties(&bound), ..self.row_check(view, queries) };
-        sorted(check, 0.., &view.table.schema(), &[])
+        let columns = view.table.schema();
+        sorted(check, Some(&columns), &columns, &[])
     }
 
     /// Returns a session in which the batch engine runs the query of a view.
@@ -144,20 +147,20 @@ impl ScriptPlanner<'_> {
         Ok(Session { catalog, settings, ..Session::default() })
     }
 
-    /// Returns the table of a sink, and the queries that select a list from its input and from that table.
+    /// Returns the table of a sink as it is declared and as it is compared, and the queries that select a list from
+    /// its input and from that table.
     fn queries_of_sink(
         &self,
         mut session: Session,
         sink: &MaterializedView,
         list: impl Fn(&TableDefinition) -> String,
-    ) -> Result<(TableDefinition, [Arc<BatchQuery>; 2]), SqlErrors> {
+    ) -> Result<([TableDefinition; 2], [Arc<BatchQuery>; 2]), SqlErrors> {
         let target = sink.table.sink_target().ok_or_else(|| internal("a sink has no target"))?;
         let table = target.table_of(&sink.table);
-        // Its key is not trusted.
-        let mut read =
-            TableDefinition { kind: TableKind::Plain, primary_key: Vec::new(), ..table.clone() };
-        read.columns.iter_mut().for_each(|column| column.nullable = true);
-        session.catalog.put_relation(Relation::Table(Arc::new(read)));
+        let verification = sink.table.sink_verification();
+        let verification = verification.ok_or_else(|| internal("a sink cannot be read back"))?;
+        let compared = as_compared(&table, verification);
+        session.catalog.put_relation(Relation::Table(Arc::new(compared.clone())));
         session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
         let select = |from: &str| format!("SELECT {} FROM {}", list(&table), relation_sql(from));
         let stored = if sink.table.is_sink_of_documents() {
@@ -167,7 +170,7 @@ impl ScriptPlanner<'_> {
         };
         let plan = |text: &str| self.batch_query(&session, &self.resolved(&session, text)?);
         let queries = [plan(&select(&target.input))?, plan(&stored)?];
-        Ok((table, queries))
+        Ok(([table, compared], queries))
     }
 
     fn resolved(&self, session: &Session, text: &str) -> Result<Query, SqlErrors> {
@@ -213,14 +216,15 @@ fn for_repairs(graph: &JobGraph, table: &TableDefinition) -> Option<SinkSpec> {
     Some(sink)
 }
 
-/// Gives some of the queries these columns, and sorts their rows.
+/// Gives the second query the `compared` columns, and sorts its rows. If there are `declared` columns, it does the
+/// same with those and the first query.
 fn sorted(
     mut check: RowCheck,
-    queries: RangeFrom<usize>,
-    columns: &Schema,
+    declared: Option<&Schema>,
+    compared: &Schema,
     key: &[usize],
 ) -> Result<Method, SqlErrors> {
-    let fields = columns.fields();
+    let fields = compared.fields();
     if let Some(field) = fields
         .iter()
         .find(|field| !RowConverter::supports_fields(&[SortField::new(field.data_type().clone())]))
@@ -234,7 +238,8 @@ fn sorted(
     let (floats, exact): (Vec<_>, Vec<_>) =
         others.partition(|index| fields[*index].data_type().is_floating());
     (check.exact, check.floats, check.key_length) = ([key, &exact].concat(), floats, key.len());
-    for query in &mut check.queries[queries] {
+    for (query, schema) in check.queries.iter_mut().zip([declared, Some(compared)]) {
+        let Some(fields) = schema.map(Schema::fields) else { continue };
         let columns =
             query.plan.schema().iter().map(|column| Expr::Column(Column::from(column))).zip(fields);
         let columns = columns

@@ -128,6 +128,7 @@ impl Upstream for Database {
                 rows: batch(&subscription.shape, &rows),
                 last_key,
                 misfits: Vec::new(),
+                altered: Vec::new(),
             })
         });
         Ok(Copy {

@@ -31,10 +31,14 @@ pub(super) struct Outcome {
     /// The numbers of missing and extra rows.
     counts: [u64; 2],
     shown: Vec<(Side, String)>,
-    pub(super) is_repaired: bool,
+    /// The number of rows that a mirror cannot hold as its database has them.
+    pub(super) lossy_rows: u64,
+    /// Describes what those rows have lost.
+    pub(super) losses: Vec<String>,
+    is_repaired: bool,
     /// Why its rows may rightly differ.
     pub(super) doubt: Option<String>,
-    pub(super) remark: Option<String>,
+    pub(super) remarks: Vec<String>,
 }
 
 impl Outcome {
@@ -54,13 +58,37 @@ impl Outcome {
         }
     }
 
-    pub(super) fn count(&self, side: Side) -> u64 {
-        self.counts[side as usize]
-    }
-
     /// Returns the number of rows that are known to be wrong.
     pub(super) fn differing_rows(&self) -> u64 {
-        if self.doubt.is_some() { 0 } else { self.counts.iter().sum() }
+        if self.doubt.is_some() { 0 } else { self.counts.iter().sum::<u64>() + self.lossy_rows }
+    }
+
+    /// Returns whether a repair has any rows to correct.
+    pub(super) fn needs_repair(&self) -> bool {
+        self.doubt.is_none() && self.counts != [0, 0]
+    }
+
+    /// Returns the result of a repair of these differences, given the comparison that has followed it.
+    pub(super) fn after_repair(self, mut second: Self) -> Self {
+        match second.verdict() {
+            Verdict::Equal => {
+                return Self { is_repaired: true, lossy_rows: 0, losses: Vec::new(), ..self };
+            }
+            Verdict::Unverifiable => {
+                second.doubt =
+                    second.doubt.map(|doubt| format!("the repair could not be checked: {doubt}"));
+            }
+            Verdict::Different | Verdict::Repaired => second.remarks.push(format!(
+                "the repair is incomplete: {} differed before it",
+                counted(self.differing_rows(), "row")
+            )),
+        }
+        second
+    }
+
+    /// Returns the text of the column `detail`.
+    pub(super) fn detail(&self) -> Option<String> {
+        self.doubt.clone().or_else(|| (!self.remarks.is_empty()).then(|| self.remarks.join("; ")))
     }
 
     pub(super) fn verdict(&self) -> Verdict {
@@ -71,6 +99,11 @@ impl Outcome {
             _ => Verdict::Different,
         }
     }
+}
+
+/// Returns a number with a noun, as in "1 row" or "2 rows".
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 fn row_text(rows: &RecordBatch, row: usize) -> String {
@@ -96,21 +129,15 @@ pub(super) fn verify_columns() -> SchemaRef {
     ]))
 }
 
-/// Returns a row for each relation, followed by its first rows that differ.
+/// Returns a row for each relation, followed by its first rows that differ and by its losses.
 pub(super) fn verify_rows(outcomes: &[Outcome]) -> Result<RecordBatch> {
     let mut rows = Vec::new();
-    for outcome in outcomes {
+    let details: Vec<_> = outcomes.iter().map(Outcome::detail).collect();
+    for (outcome, detail) in outcomes.iter().zip(&details) {
         let (name, is_certain) = (outcome.relation.as_str(), outcome.doubt.is_none());
         let counts = [outcome.compared_rows, outcome.differing_rows()]
             .map(|count| is_certain.then_some(count.cast_signed()));
-        rows.push((
-            [
-                Some(name),
-                Some(outcome.verdict().name()),
-                outcome.doubt.as_deref().or(outcome.remark.as_deref()),
-            ],
-            counts,
-        ));
+        rows.push(([Some(name), Some(outcome.verdict().name()), detail.as_deref()], counts));
         for (side, row) in outcome.shown.iter().filter(|_| is_certain) {
             rows.push((
                 [
@@ -120,6 +147,9 @@ pub(super) fn verify_rows(outcomes: &[Outcome]) -> Result<RecordBatch> {
                 ],
                 [None; 2],
             ));
+        }
+        for loss in &outcome.losses {
+            rows.push(([Some(name), Some("lost"), Some(loss)], [None; 2]));
         }
     }
     let text = |index: usize| {

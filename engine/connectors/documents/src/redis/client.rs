@@ -25,6 +25,7 @@ const TRANSIENT: [&str; 8] =
 pub(super) struct Client {
     /// The host and the port.
     server: String,
+    pub(super) database: i64,
     connection: MultiplexedConnection,
     _driver: AbortOnDropHandle<()>,
 }
@@ -72,6 +73,7 @@ impl Client {
         let (connection, driver) = opened.map_err(|error| of_server(server, &error))?;
         Ok(Self {
             server: server.to_owned(),
+            database: address.login.db(),
             connection,
             _driver: AbortOnDropHandle::new(rainstorm_base::spawn(driver)),
         })

@@ -168,6 +168,12 @@ impl Connection for KeyspaceConnection {
         Ok(outcomes)
     }
 
+    async fn id(&mut self) -> Option<String> {
+        let info: String = self.client.query(cmd("INFO").arg("server")).await.ok()?;
+        let process = info.lines().find_map(|line| line.strip_prefix("run_id:"))?;
+        Some(format!("{process}/{}/{}", self.client.database, self.prefix))
+    }
+
     async fn count(&mut self) -> Result<i64> {
         while self.next_keys().await?.is_some() {}
         Ok(self.seen.len() as i64)

@@ -11,7 +11,7 @@ use crate::id::{DELIMITERS, parse_delimiter};
 use crate::store::{FORMAT, PASSWORD, Settings, USERNAME};
 use crate::tls::{ALLOW_INSECURE, ROOT_CERTIFICATE};
 
-pub(super) const URL: OptionSpec = OptionSpec::new(
+pub(crate) const URL: OptionSpec = OptionSpec::new(
     "url",
     OptionType::String,
     "The server: `redis://host:port/database`, or `rediss://…` for TLS.",
@@ -74,10 +74,9 @@ pub(super) fn settings(options: &Options) -> OptionResult<Settings> {
     })
 }
 
-pub(crate) fn overlap(one: &Options, other: &Options) -> bool {
+pub(crate) fn names_overlap(one: &Options, other: &Options) -> bool {
     let prefixes = one.string(&PREFIX).zip(other.string(&PREFIX));
-    one.string(&URL) == other.string(&URL)
-        && prefixes.is_some_and(|(one, other)| one.starts_with(other) || other.starts_with(one))
+    prefixes.is_some_and(|(one, other)| one.starts_with(other) || other.starts_with(one))
 }
 
 /// The parts of a URL.

@@ -30,6 +30,7 @@ use crate::store::{
 const PAGE_DOCUMENTS: usize = 1000;
 /// How long the server keeps a scan between two pages.
 const SCROLL_TIME: &str = "5m";
+const UUID: &str = "index.uuid";
 const GC_DELETES: &str = "index.gc_deletes";
 
 #[derive(Debug)]
@@ -103,7 +104,7 @@ struct Shards {
 impl IndexConnection {
     /// Asks the first host that responds for the settings of the index.
     async fn ask_for_settings(&mut self) -> Result<Answer> {
-        let names = format!("index.uuid,{GC_DELETES}");
+        let names = format!("{UUID},{GC_DELETES}");
         let mut hosts_left = self.client.host_count();
         loop {
             hosts_left -= 1;
@@ -170,6 +171,11 @@ impl Connection for IndexConnection {
 
     async fn write(&mut self, documents: &[&Document], author: Author) -> Result<Vec<Outcome>> {
         self.bulk.write(&mut self.client, &self.index, documents, author).await
+    }
+
+    async fn id(&mut self) -> Option<String> {
+        let indexes: BTreeMap<String, Value> = self.ask_for_settings().await.ok()?.json().ok()?;
+        Some(indexes.values().next()?["settings"][UUID].as_str()?.to_owned())
     }
 
     async fn count(&mut self) -> Result<i64> {

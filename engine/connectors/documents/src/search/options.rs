@@ -11,7 +11,7 @@ use crate::id::{DELIMITERS, parse_delimiter};
 use crate::store::{FORMAT, PASSWORD, Settings, USERNAME};
 use crate::tls::{ALLOW_INSECURE, ROOT_CERTIFICATE};
 
-pub(super) const HOSTS: OptionSpec = OptionSpec::new(
+pub(crate) const HOSTS: OptionSpec = OptionSpec::new(
     "hosts",
     OptionType::List,
     "The URLs of the servers. If one fails, the next is used.",
@@ -172,6 +172,6 @@ pub(super) fn parse_hosts(list: &str) -> OptionResult<Vec<Url>> {
     })
 }
 
-pub(crate) fn overlap(one: &Options, other: &Options) -> bool {
-    [&HOSTS, &INDEX].iter().all(|option| one.string(option) == other.string(option))
+pub(crate) fn names_overlap(one: &Options, other: &Options) -> bool {
+    one.string(&INDEX) == other.string(&INDEX)
 }

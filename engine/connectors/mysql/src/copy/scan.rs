@@ -24,6 +24,7 @@ pub(crate) struct ScannedRows {
     pub(crate) count: usize,
     pub(crate) rejected: Vec<RejectedRow>,
     pub(crate) misfits: Vec<Misfit>,
+    pub(crate) altered: Vec<Misfit>,
     /// The key of the last row, if the table has one.
     pub(crate) last_key: Option<String>,
 }
@@ -60,8 +61,8 @@ impl<'a> Scan<'a> {
         let Some(last) = last else { return Ok(None) };
         let key = range::encode_key(self.table.key(), &self.columns, &cells(&last, &self.columns)?);
         let count = self.builder.rows();
-        let BuiltRows { columns, rejected, misfits } = self.builder.finish()?;
-        Ok(Some(ScannedRows { columns, count, rejected, misfits, last_key: key }))
+        let BuiltRows { columns, rejected, misfits, altered } = self.builder.finish()?;
+        Ok(Some(ScannedRows { columns, count, rejected, misfits, altered, last_key: key }))
     }
 
     /// Reads until the batch is full, and returns its last row.

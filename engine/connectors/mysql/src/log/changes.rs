@@ -163,7 +163,7 @@ impl Changes {
         if self.builder.is_empty() {
             return Ok(None);
         }
-        let BuiltRows { columns, rejected, misfits } = self.builder.finish()?;
+        let BuiltRows { columns, rejected, misfits, .. } = self.builder.finish()?;
         Ok(Some(ChangedRows { columns, rejected, misfits, ..std::mem::take(&mut self.rows) }))
     }
 }

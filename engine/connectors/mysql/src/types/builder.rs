@@ -96,6 +96,8 @@ pub(crate) struct BuiltRows {
     pub(crate) rejected: Vec<RejectedRow>,
     /// The values of a mirrored table that are NULL because they do not fit.
     pub(crate) misfits: Vec<Misfit>,
+    /// The zero dates of a mirrored table, which are NULL whatever its policy is.
+    pub(crate) altered: Vec<Misfit>,
 }
 
 /// Collects the rows of one table. It is not used after an error.
@@ -111,6 +113,7 @@ pub(crate) struct RowBuilder {
     bytes: usize,
     rejected: Vec<RejectedRow>,
     misfits: Vec<Misfit>,
+    altered: Vec<Misfit>,
 }
 
 impl RowBuilder {
@@ -131,6 +134,7 @@ impl RowBuilder {
             bytes: 0,
             rejected: Vec::new(),
             misfits: Vec::new(),
+            altered: Vec::new(),
         }
     }
 
@@ -156,13 +160,13 @@ impl RowBuilder {
         }
         for (index, cell) in cells.iter().enumerate() {
             let value = match self.converted(index, cell) {
+                Some(Converted::Null) if self.policy.is_none() && *cell != Cell::Null => {
+                    self.altered.push(self.mirrored_misfit(index, cell));
+                    Converted::Null
+                }
                 Some(value) => value,
                 None if self.policy.is_none() && self.schema.field(index).is_nullable() => {
-                    self.misfits.push(Misfit {
-                        row: self.rows,
-                        column: index,
-                        value: self.shown(index, cell),
-                    });
+                    self.misfits.push(self.mirrored_misfit(index, cell));
                     Converted::Null
                 }
                 None => return Err(format!("{}; {}", self.misfit(index, cell), self.remedy())),
@@ -185,6 +189,10 @@ impl RowBuilder {
         self.bytes += bytes.len();
         let origin = Origin { position: format!("table {}", self.table), bytes: Some(bytes) };
         self.rejected.push(RejectedRow { origin, reason: self.misfit(column, &cells[column]) });
+    }
+
+    fn mirrored_misfit(&self, column: usize, cell: &Cell<'_>) -> Misfit {
+        Misfit { row: self.rows, column, value: self.shown(column, cell) }
     }
 
     fn shown(&self, column: usize, cell: &Cell<'_>) -> String {
@@ -233,6 +241,7 @@ impl RowBuilder {
             columns: columns.collect::<Result<_>>()?,
             rejected: std::mem::take(&mut self.rejected),
             misfits: std::mem::take(&mut self.misfits),
+            altered: std::mem::take(&mut self.altered),
         })
     }
 }

@@ -11,10 +11,12 @@ mod scan;
 mod selection;
 mod sink;
 mod url;
+mod verification;
 
 use std::sync::Arc;
 
 use datafusion::logical_expr::Expr;
+use rainstorm_core::connector::capability::Extensions;
 use rainstorm_core::connector::lookup::LookupSource;
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
@@ -86,5 +88,9 @@ impl Connector for Jdbc {
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {
         [options::URL.key, options::TABLE.key].iter().all(|key| one.get(*key) == other.get(*key))
+    }
+
+    fn extensions(&self) -> Extensions<'_> {
+        Extensions { verification: Some(self), ..Extensions::default() }
     }
 }

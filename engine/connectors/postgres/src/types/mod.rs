@@ -1,5 +1,6 @@
 //! The mapping between PostgreSQL's types and ours.
 
+mod altered;
 mod decode;
 mod encode;
 mod infer;
@@ -12,6 +13,7 @@ use rainstorm_core::option::{OptionError, OptionResult, OptionSubject};
 use rainstorm_core::wording::type_sql;
 use tokio_postgres::types::Type;
 
+pub(crate) use self::altered::AlteredValues;
 pub(crate) use self::decode::RowDecoder;
 pub(crate) use self::encode::{TextEncoder, write_element};
 pub(crate) use self::infer::{infer, wide_numeric};

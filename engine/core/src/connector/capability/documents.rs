@@ -38,6 +38,9 @@ pub trait Documents: Send + Sync {
     /// Returns the documents that the sink writes for rows.
     async fn of_rows(&self, rows: RecordBatch) -> Result<RecordBatch>;
 
+    /// Returns whether a stored document has anything but the sink's columns, so that others may need it.
+    fn has_other_fields(&self, document: &str) -> bool;
+
     /// Returns the number of stored documents.
     async fn count(&self) -> Result<i64>;
 

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 
 use super::Values;
 use super::documents::DocumentStore;
+use super::verification::Verification;
 use crate::Result;
 use crate::connector::files::ExportSpec;
 use crate::connector::inference::TableCatalog;
@@ -28,6 +29,8 @@ pub struct Extensions<'a> {
     pub export: Option<&'a dyn FileExport>,
     /// Set if its tables hold a document for each row.
     pub document_store: Option<&'a dyn DocumentStore>,
+    /// Set if VERIFY accepts its sinks.
+    pub verification: Option<&'a dyn Verification>,
 }
 
 /// The extensions of a connector that implements only [`Connector`].
@@ -41,6 +44,7 @@ impl Default for Extensions<'_> {
             catalog: None,
             export: None,
             document_store: None,
+            verification: None,
         }
     }
 }
@@ -206,6 +210,11 @@ impl dyn Connector + '_ {
     #[doc(hidden)]
     pub fn document_store(&self) -> Option<&dyn DocumentStore> {
         self.extensions().document_store
+    }
+
+    #[doc(hidden)]
+    pub fn verification(&self) -> Option<&dyn Verification> {
+        self.extensions().verification
     }
 
     #[doc(hidden)]

@@ -10,11 +10,13 @@
 mod documents;
 mod extensions;
 mod released;
+mod verification;
 
 use std::collections::BTreeMap;
 
 pub use self::documents::{DocumentStore, Documents, document_schema};
 pub use self::extensions::{Delivery, Extensions, FileExport, Mirroring, OptionRoles, ReadEffects};
 pub use self::released::{Declaration, Files, Log, Lookups, Reading, Writing};
+pub use self::verification::{TargetFacts, Verification};
 
 type Values = BTreeMap<String, String>;

@@ -98,9 +98,12 @@ pub struct CopiedRows {
     pub last_key: Option<String>,
     /// The values that do not fit.
     pub misfits: Vec<Misfit>,
+    /// The values that the mapping of their type changes without an error, such as a time that loses digits.
+    pub altered: Vec<Misfit>,
 }
 
-/// A value outside the key that does not fit the type of its column. It is NULL in its batch.
+/// A value that does not fit the type of its column. Unless it is [altered](CopiedRows::altered), it is outside
+/// the key, and NULL in its batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misfit {
     /// The index of the row.

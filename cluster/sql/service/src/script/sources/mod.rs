@@ -10,6 +10,7 @@
 //! - `generation`: one copy of a table, and how it is reconciled with the log
 //! - `changes`: turns what the log says about a table into changes of whole rows
 //! - `misfits`: the values that do not fit their columns
+//! - `losses`: counts the values that a copy has lost, for VERIFY
 //! - `cascades`, `foreign_keys`: the changes by foreign keys that the log omits
 //! - `transactions`: keeps the transactions of one commit apart, for histories
 //! - `health`: the state and the lag of each source, for the metrics
@@ -22,6 +23,7 @@ mod flush;
 mod foreign_keys;
 mod generation;
 pub(crate) mod health;
+mod losses;
 mod messages;
 mod mirror;
 mod misfits;

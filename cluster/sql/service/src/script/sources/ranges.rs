@@ -15,6 +15,7 @@ use rainstorm_relation::{Part, PartWriter, conform};
 use rainstorm_timeline::Definition;
 
 use super::changes::insertions;
+use super::losses::Losses;
 use super::misfits::{Misfits, admit};
 use super::open::held_bytes_max;
 
@@ -29,6 +30,7 @@ pub(super) struct Copied {
     /// Those of a table without.
     pub(super) parts: Vec<Part>,
     pub(super) misfits: Misfits,
+    pub(super) losses: Losses,
     pub(super) last_key: Option<String>,
     pub(super) includes: Box<dyn Fn(&str) -> bool + Send + Sync>,
     pub(super) end: String,
@@ -53,6 +55,7 @@ pub(super) async fn read_range(
         let (mut rows, mut writer) = (Vec::new(), PartWriter::new(relation, context));
         let (mut last_key, mut read_rows, mut bytes) = (None, 0, 0);
         let mut misfits = Misfits::default();
+        let mut losses = Losses::default();
         // A range is meant to take half of the memory, so that one with somewhat larger rows still fits.
         let fitting = |rows: usize, bytes: usize| {
             (rows * (bytes_max / 2) / bytes.max(1)).clamp(1, RANGE_ROWS)
@@ -60,6 +63,7 @@ pub(super) async fn read_range(
         while let Some(batch) = batches.try_next().await? {
             read_rows += batch.rows.num_rows();
             count.store(read_rows as u64, Ordering::Relaxed);
+            losses.note(&batch, on_error);
             last_key = batch.last_key;
             let batch = admit(insertions(batch.rows, batch.misfits), on_error, relation)?;
             misfits.note(&batch, relation, false)?;
@@ -87,6 +91,7 @@ pub(super) async fn read_range(
             rows,
             parts,
             misfits,
+            losses,
             last_key,
             includes,
             end,

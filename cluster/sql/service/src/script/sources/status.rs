@@ -18,6 +18,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::SourceFault;
+use super::losses::Losses;
 use crate::script::pipelines::Pipelines;
 
 /// How long SHOW SOURCES waits for a database.
@@ -53,7 +54,14 @@ pub(super) struct Check {
     /// The number of the second generation.
     pub(super) twin: u64,
     /// Gets the rows of both at one position in the log, or else the cause for which one has stopped.
-    pub(super) reply: Option<oneshot::Sender<Result<[Snapshot; 2], String>>>,
+    pub(super) reply: Option<oneshot::Sender<Result<Copies, String>>>,
+}
+
+/// A table and its twin at one position in the log.
+pub(super) struct Copies {
+    pub(super) rows: [Snapshot; 2],
+    /// The values that the twin has lost while it was copied.
+    pub(super) losses: Losses,
 }
 
 /// The last report of a mirror.

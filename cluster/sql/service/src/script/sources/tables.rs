@@ -22,7 +22,7 @@ use super::generation::Generation;
 use super::mirror::delete;
 use super::ranges::Copied;
 use super::serving::Serving;
-use super::status::{Check, Source};
+use super::status::{Check, Copies, Source};
 use crate::script::pipelines::Pipelines;
 use crate::script::views::hand_over;
 
@@ -329,7 +329,9 @@ impl Tables {
                     {
                         continue;
                     }
-                    Ok([original.rows(&self.timeline).await?, copy.rows(&self.timeline).await?])
+                    let rows =
+                        [original.rows(&self.timeline).await?, copy.rows(&self.timeline).await?];
+                    Ok(Copies { rows, losses: copy.losses.clone() })
                 }
             };
             let mut checks = lock(&self.source.checks);

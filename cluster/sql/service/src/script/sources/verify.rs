@@ -2,23 +2,22 @@
 //!
 //! Each table gets a *twin*: a second generation that is copied and follows the log as any other. Once it is
 //! consistent, both have the rows of one position in the log, and must be equal. REPAIR serves the twin,
-//! which gives the readers of the table the difference.
+//! which gives the readers of the table the difference. The twin's `losses` are differences too.
 
 use std::future::ready;
 use std::sync::Arc;
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Mirror, Relation, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
-use rainstorm_pipelines::status::Verdict;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_relation::{Snapshot, net_of_replacement};
+use rainstorm_relation::net_of_replacement;
 use tokio::sync::oneshot;
 
 use super::SourceFault;
-use super::status::{Check, Source};
+use super::status::{Check, Copies, Source};
 use super::steps::NOTICE_INTERVAL;
 use crate::events::{Events, Stop, send};
 use crate::own_thread::on_own_thread;
@@ -70,6 +69,21 @@ impl ScriptRun {
     async fn verify_table(
         &self,
         source: &Source,
+        table: (u64, String),
+        repairs: bool,
+        events: &Events,
+    ) -> Result<Outcome, Stop> {
+        let found = self.compare_with_twin(source, table.clone(), repairs, events).boxed().await?;
+        if !repairs || !found.needs_repair() {
+            return Ok(found);
+        }
+        Ok(found.after_repair(self.compare_with_twin(source, table, false, events).boxed().await?))
+    }
+
+    /// Compares a table with a new twin. If it `repairs`, it serves a twin that has other rows.
+    async fn compare_with_twin(
+        &self,
+        source: &Source,
         (table, name): (u64, String),
         repairs: bool,
         events: &Events,
@@ -114,10 +128,9 @@ impl ScriptRun {
             };
             let comparison =
                 compare(Outcome::new(&name), rows, self.scripts.node.connectors.clone());
-            let mut outcome = on_own_thread(comparison).await?;
-            if repairs && outcome.verdict() == Verdict::Different {
+            let outcome = on_own_thread(comparison).await?;
+            if repairs && outcome.needs_repair() {
                 self.serve_twin(&twin, events).await?;
-                outcome.is_repaired = true;
             }
             return Ok(outcome);
         }
@@ -131,9 +144,9 @@ impl ScriptRun {
         &self,
         twin: &Twin<'_>,
         name: &str,
-        mut rows: oneshot::Receiver<Result<[Snapshot; 2], String>>,
+        mut rows: oneshot::Receiver<Result<Copies, String>>,
         events: &Events,
-    ) -> Result<Result<[Snapshot; 2], String>, Stop> {
+    ) -> Result<Result<Copies, String>, Stop> {
         let (clock, mut notices) = (&self.scripts.node.clock, Notices::default());
         loop {
             tokio::select! {
@@ -181,7 +194,7 @@ impl ScriptRun {
 /// Compares the served rows of a table with those of its twin, in bounded memory.
 async fn compare(
     mut outcome: Outcome,
-    rows: [Snapshot; 2],
+    Copies { rows, losses }: Copies,
     context: ConnectorContext,
 ) -> Result<Outcome> {
     let schema = Arc::clone(&rows[1].relation.schema);
@@ -198,5 +211,6 @@ async fn compare(
             outcome.add(if is_extra { Side::Extra } else { Side::Missing }, batch.rows(), row);
         }
     }
+    losses.report(&schema, &mut outcome);
     Ok(outcome)
 }

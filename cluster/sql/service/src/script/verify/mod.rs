@@ -1,11 +1,13 @@
 //! VERIFY of views and sinks, and the result of any VERIFY.
 //!
 //! Two batch `queries` read the rows that the object should have and those that it has, at one timestamp.
-//! `merge` compares them, and `repair` corrects the table of a sink.
+//! `merge` compares them, and `repair` corrects the table of a sink. It deletes no rows while `sharing` finds that
+//! others may need them. A further comparison shows whether a repair has worked.
 
 mod merge;
 mod queries;
 mod repair;
+mod sharing;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,9 +26,10 @@ use rainstorm_timeline::Timeline;
 
 use self::merge::{DOUBLE_TOLERANCE, FLOAT_TOLERANCE, Merge};
 use self::queries::Queries;
-use self::repair::{Pass, Repair};
+use self::repair::{Deletions, Keys, Pass, Repair};
+use self::sharing::why_shared;
 use super::ScriptRun;
-use super::differences::{Outcome, Side, verify_columns, verify_rows};
+use super::differences::{Outcome, counted, verify_columns, verify_rows};
 use super::notices::Notices;
 use super::reading::{Read, Reader};
 use crate::events::{Events, Stop, send, show};
@@ -36,6 +39,8 @@ use crate::session::floors::Floor;
 const NOTICE_INTERVAL: Duration = Duration::from_millis(250);
 /// How long one attempt waits for a view or a sink to reach the present.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const NOT_KEPT: &str = "the table has not kept some corrections; check its triggers, its row security policies \
+    and its other writers";
 
 /// Keeps a sink from writing.
 struct Pause(Arc<Timeline>, String);
@@ -54,13 +59,11 @@ struct Sides {
 
 impl ScriptRun {
     pub(super) async fn verify(&self, verify: &Verify, events: &Events) -> Result<(), Stop> {
-        let Verify { name, repairs, method } = verify;
+        let Verify { name, repairs, method, .. } = verify;
         let _permit = self.scripts.statements.queries.admit(self.session.user.as_ref())?;
         let outcomes = match method {
             Method::Source(id) => self.verify_source(id, *repairs, events).boxed().await?,
-            Method::Rows(check) => {
-                vec![self.verify_rows(name, check, *repairs, events).boxed().await?]
-            }
+            Method::Rows(check) => vec![self.verify_rows(verify, check, events).boxed().await?],
             Method::None(reason) => vec![Outcome::unverifiable(name, reason)],
         };
         let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
@@ -86,55 +89,155 @@ impl ScriptRun {
 
     async fn verify_rows(
         &self,
-        name: &str,
+        verify: &Verify,
         check: &RowCheck,
-        repairs: bool,
         events: &Events,
     ) -> Result<Outcome, Stop> {
-        let pass = if repairs { Pass::PresentKeys } else { Pass::Nothing };
-        let (mut outcome, has_missing_key) = self.compare(name, check, pass, events).await?;
-        if repairs && has_missing_key && outcome.doubt.is_none() {
-            outcome.doubt = self.compare(name, check, Pass::MissingKeys, events).await?.0.doubt;
+        let mut outcome = match (verify.repairs, &check.sink) {
+            (false, _) => self.read_and_compare(&verify.name, check, events).boxed().await?,
+            (true, None) => self.repair_view(&verify.name, check, events).boxed().await?,
+            (true, Some(_)) => self.repair_sink(verify, check, events).boxed().await?,
+        };
+        if !check.floats.is_empty() {
+            outcome.remarks.push(format!(
+                "floats are compared with a relative tolerance of {DOUBLE_TOLERANCE:e} for DOUBLE and {FLOAT_TOLERANCE:e} for FLOAT"
+            ));
         }
-        self.report_verdict(&mut outcome, check, repairs, events).await?;
         Ok(outcome)
     }
 
-    /// Compares both sides once. Also returns whether the table of a sink lacks a key.
+    /// Compares a view or a sink at a new timestamp, and changes nothing.
+    async fn read_and_compare(
+        &self,
+        name: &str,
+        check: &RowCheck,
+        events: &Events,
+    ) -> Result<Outcome, Stop> {
+        let Sides { queries, pause } = match self.sides(check, false).boxed().await? {
+            Ok(sides) => sides,
+            Err(reason) => return Ok(Outcome::unverifiable(name, &reason)),
+        };
+        let mut outcome =
+            self.compare(name, check, (&queries, pause), Pass::Nothing, events).await?.0;
+        if let Some(doubt) = check.doubt.as_ref().filter(|_| outcome.doubt.is_none()) {
+            let is_equal = outcome.verdict() == Verdict::Equal;
+            outcome.doubt = Some(if is_equal {
+                format!("{doubt}; at present both have the same rows")
+            } else {
+                doubt.clone()
+            });
+        }
+        Ok(outcome)
+    }
+
+    /// Rebuilds a view if it differs from its query.
+    async fn repair_view(
+        &self,
+        name: &str,
+        check: &RowCheck,
+        events: &Events,
+    ) -> Result<Outcome, Stop> {
+        let found = self.read_and_compare(name, check, events).boxed().await?;
+        let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
+        let view = view_of(check, catalog)?;
+        let Some(record) = view.materialization().filter(|_| found.needs_repair()) else {
+            return Ok(found);
+        };
+        let step = ViewStep::new(view.name.clone(), record.id, ViewAction::Build(record.build + 1));
+        self.view_step(&step, None, events).boxed().await?;
+        Ok(found.after_repair(self.read_and_compare(name, check, events).boxed().await?))
+    }
+
+    /// Corrects the table of a sink, and reads it again. All comparisons read the relation at one timestamp.
+    async fn repair_sink(
+        &self,
+        verify: &Verify,
+        check: &RowCheck,
+        events: &Events,
+    ) -> Result<Outcome, Stop> {
+        let name = &verify.name;
+        let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
+        let sink = view_of(check, catalog)?;
+        let mut sharing = None;
+        let mut deletions = Deletions::All;
+        if !verify.deletes_extra_rows && check.key_length > 0 {
+            sharing = why_shared(sink, catalog, &self.scripts.node.connectors).boxed().await;
+            deletions = if sharing.is_some() { Deletions::None } else { Deletions::Own };
+        }
+        let Sides { queries, pause } = match self.sides(check, true).boxed().await? {
+            Ok(sides) => sides,
+            Err(reason) => return Ok(Outcome::unverifiable(name, &reason)),
+        };
+        let compare =
+            |pass, pause| self.compare(name, check, (&queries, pause), pass, events).boxed();
+        let (found, keys) = compare(Pass::PresentKeys(deletions), None).await?;
+        if !found.needs_repair() {
+            return Ok(found);
+        } else if keys.is_missing {
+            compare(Pass::MissingKeys, None).await?;
+        }
+        let mut outcome = found.after_repair(compare(Pass::Nothing, pause).await?.0);
+        if outcome.verdict() == Verdict::Different {
+            if keys.left_rows > 0 {
+                outcome.remarks.push(left_rows_remark(
+                    name,
+                    check,
+                    keys.left_rows,
+                    sharing.as_deref(),
+                ));
+            }
+            if outcome.differing_rows() > keys.left_rows {
+                outcome.remarks.push(NOT_KEPT.to_owned());
+            }
+            let warning = format!("sink '{name}': {}", outcome.remarks.join("; "));
+            send(events, Event::Warning(warning)).await?;
+        }
+        if sink.materialization().is_some_and(|record| record.is_suspended) {
+            // RESUME writes the net changes since SUSPEND, and not those since the repair.
+            let warning = format!(
+                "sink '{name}' is suspended, so it misses a change that is undone between this repair and \
+                 RESUME; repair it again after RESUME"
+            );
+            send(events, Event::Warning(warning)).await?;
+        }
+        Ok(outcome)
+    }
+
+    /// Compares both sides once. A pause ends as soon as they have been read.
     async fn compare(
         &self,
         name: &str,
         check: &RowCheck,
+        (queries, pause): (&Queries, Option<Pause>),
         pass: Pass,
         events: &Events,
-    ) -> Result<(Outcome, bool), Stop> {
-        let repairs = pass != Pass::Nothing;
-        let Sides { queries, pause } = match self.sides(check, repairs).boxed().await? {
-            Ok(sides) => sides,
-            Err(reason) => return Ok((Outcome::unverifiable(name, &reason), false)),
-        };
+    ) -> Result<(Outcome, Keys), Stop> {
         let streams = queries.rows(check.sink.as_ref()).boxed().await?;
-        let (count, key) = (Arc::<AtomicU64>::default(), check.exact[..check.key_length].to_vec());
+        let key = check.exact[..check.key_length].to_vec();
+        let context = &self.scripts.node.connectors;
         let mut repair =
-            Repair::new(key, check.sink.as_ref(), pass, &self.scripts.node.connectors).await?;
-        let (columns, counted, mut outcome) =
-            ([check.exact.clone(), check.floats.clone()], Arc::clone(&count), Outcome::new(name));
+            Repair::new(key, check.sink.as_ref(), queries.columns(), pass, context).await?;
+        let columns = [check.exact.clone(), check.floats.clone()];
+        let count = Arc::<AtomicU64>::default();
+        let expected_rows = Arc::clone(&count);
+        let mut outcome = Outcome::new(name);
         let mut comparison = on_own_thread(async move {
-            let mut merge = Merge::new(streams, columns, counted).await?;
+            let mut merge = Merge::new(streams, columns, expected_rows).await?;
             // A sort has read all its input before its first row.
-            let _pause = pause.filter(|_| repairs);
+            drop(pause);
             while let Some((side, row)) = merge.next().await? {
                 side.inspect(|side| outcome.add(*side, row.rows(), row.index));
                 repair.push(side, row).await?;
             }
-            repair.finish().await?;
+            let keys = repair.finish().await?;
             outcome.doubt =
-                repair.has_repeated_key.then(|| "its key is not unique in its relation".to_owned());
-            Ok((outcome, repair.has_missing_key))
+                keys.is_repeated.then(|| "its key is not unique in its relation".to_owned());
+            Ok((outcome, keys))
         })
         .boxed();
-        let (clock, mut notices) = (&self.scripts.node.clock, Notices::default());
-        let (mut outcome, has_missing_key) = loop {
+        let clock = &self.scripts.node.clock;
+        let mut notices = Notices::default();
+        let (mut outcome, keys) = loop {
             tokio::select! {
                 outcome = &mut comparison => break outcome?,
                 () = clock.sleep(NOTICE_INTERVAL) => {}
@@ -148,55 +251,7 @@ impl ScriptRun {
             }
         };
         outcome.compared_rows = count.load(Ordering::Relaxed);
-        Ok((outcome, has_missing_key))
-    }
-
-    /// Adds what the plan says about an outcome, and rebuilds a view that must be repaired.
-    async fn report_verdict(
-        &self,
-        outcome: &mut Outcome,
-        check: &RowCheck,
-        repairs: bool,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        if let Some(doubt) = check.doubt.as_ref().filter(|_| outcome.doubt.is_none()) {
-            let is_equal = outcome.verdict() == Verdict::Equal;
-            outcome.doubt = Some(if is_equal {
-                format!("{doubt}; at present both have the same rows")
-            } else {
-                doubt.clone()
-            });
-        }
-        outcome.remark = (!check.floats.is_empty()).then(|| {
-            format!("floats are compared with a relative tolerance of {DOUBLE_TOLERANCE:e} for DOUBLE and {FLOAT_TOLERANCE:e} for FLOAT")
-        });
-        if !repairs || outcome.verdict() != Verdict::Different {
-            return Ok(());
-        }
-        let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
-        let view = view_of(check, catalog)?;
-        if let Some(record) = view.materialization().filter(|_| !view.is_sink()) {
-            let step =
-                ViewStep::new(view.name.clone(), record.id, ViewAction::Build(record.build + 1));
-            self.view_step(&step, None, events).boxed().await?;
-        } else if check.key_length == 0 && outcome.count(Side::Extra) > 0 {
-            outcome.remark = Some(
-                "any missing rows have been added, but a sink without a key cannot delete rows"
-                    .to_owned(),
-            );
-            return Ok(());
-        }
-        if view.is_sink() && view.materialization().is_some_and(|record| record.is_suspended) {
-            // RESUME writes the net changes since SUSPEND, and not those since the repair.
-            let warning = format!(
-                "sink '{}' is suspended, so it misses a change that is undone between this repair and \
-     RESUME; repair it again after RESUME",
-                view.name
-            );
-            send(events, Event::Warning(warning)).await?;
-        }
-        outcome.is_repaired = true;
-        Ok(())
+        Ok((outcome, keys))
     }
 
     /// Warns if the table of a new sink has more rows than its relation. The user may not be allowed to read it.
@@ -221,8 +276,12 @@ impl ScriptRun {
         let name = &sink.name;
         let remedy = if sink.sink_target().is_some_and(|target| target.key.is_empty()) {
             "a sink without a key cannot delete them".to_owned()
+        } else if let Some(reason) =
+            why_shared(sink, catalog, &self.scripts.node.connectors).boxed().await
+        {
+            format!("they may belong to others, because {reason}")
         } else {
-            format!("VERIFY SINK {name} REPAIR deletes them")
+            format!("if nobody needs them, VERIFY SINK {name} REPAIR deletes them")
         };
         let warning = format!(
             "the table of sink '{name}' already has other rows than its relation, {} in all; {remedy}",
@@ -309,6 +368,18 @@ impl ScriptRun {
             scripts.node.clock.sleep(NOTICE_INTERVAL).await;
         }
     }
+}
+
+/// Says how many extra rows the repair of a sink has left. `sharing` is the reason if it concerns the whole table.
+fn left_rows_remark(sink: &str, check: &RowCheck, count: u64, sharing: Option<&str>) -> String {
+    let left = format!("it has left {}", counted(count, "extra row"));
+    if check.key_length == 0 {
+        return format!("{left}, because a sink without a key cannot delete rows");
+    }
+    let reason = sharing.unwrap_or("the sink does not write some of their fields");
+    format!(
+        "{left}, because {reason}; if nobody needs them, run VERIFY SINK {sink} REPAIR DELETE EXTRA ROWS"
+    )
 }
 
 fn view_of<'a>(check: &RowCheck, catalog: &'a Catalog) -> Result<&'a Arc<TableDefinition>> {

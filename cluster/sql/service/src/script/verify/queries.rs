@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::AsArray as _;
-use arrow::datatypes::Int64Type;
+use arrow::datatypes::{Field, Int64Type, Schema, SchemaRef};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::{BatchQuery, SinkSpec};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::{Error, Result};
+use rainstorm_relation::conform;
 use rainstorm_runtime::batch_query;
 
 use super::merge::Batches;
@@ -24,6 +25,13 @@ pub(super) struct Queries {
 }
 
 impl Queries {
+    /// Returns the columns in which rows are compared.
+    pub(super) fn columns(&self) -> SchemaRef {
+        let fields = self.actual.plan.schema().fields().iter();
+        let fields = fields.map(|field| Field::clone(field).with_nullable(true));
+        Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+    }
+
     /// Returns the sorted rows of both sides. Those of a sink's relation have the form in which its table stores them.
     pub(super) async fn rows(&self, sink: Option<&SinkSpec>) -> Result<[Batches; 2]> {
         let Some(spec) = sink else {
@@ -38,12 +46,20 @@ impl Queries {
             return Ok([self.sort(expected.boxed()).await?, self.sort(actual).await?]);
         }
         let sink = sink_of(spec, &self.context)?;
-        let unsorted = batch_query::unsorted(&self.expected).map_err(Error::of_query)?;
-        let expected = self.run(&unsorted).await?.and_then(move |rows| {
+        let expected = self.run_unsorted(&self.expected).await?.and_then({
             let sink = Arc::clone(&sink);
-            async move { sink.as_stored(rows).await }
+            let columns = self.columns();
+            move |rows| {
+                let sink = Arc::clone(&sink);
+                let columns = Arc::clone(&columns);
+                async move { conform(&sink.as_stored(rows).await?, &columns) }
+            }
         });
-        Ok([self.sort(expected.boxed()).await?, self.run(&self.actual).await?])
+        let actual = self.run_unsorted(&self.actual).await?.and_then(move |rows| {
+            let sink = Arc::clone(&sink);
+            async move { sink.normalized(rows).await }
+        });
+        Ok([self.sort(expected.boxed()).await?, self.sort(actual.boxed()).await?])
     }
 
     /// Returns the results of queries that count the rows of a sink's relation and of its table.
@@ -66,6 +82,10 @@ impl Queries {
 
     async fn sort(&self, rows: Batches) -> Result<Batches> {
         self.run(&batch_query::sorting(&self.actual, rows).map_err(Error::of_query)?).await
+    }
+
+    async fn run_unsorted(&self, query: &BatchQuery) -> Result<Batches> {
+        self.run(&batch_query::unsorted(query).map_err(Error::of_query)?).await
     }
 
     async fn run(&self, query: &BatchQuery) -> Result<Batches> {

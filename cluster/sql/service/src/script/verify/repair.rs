@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Int8Array, RecordBatch};
+use arrow::array::{AsArray as _, Int8Array, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::batch::Batch;
-use rainstorm_core::connector::capability::{Documents, document_schema};
+use rainstorm_core::connector::capability::Documents;
 use rainstorm_core::connector::{
     self, CommitId, ConnectorContext, REPAIR_RUN, SinkRef, SinkWriter,
 };
@@ -28,9 +28,29 @@ const BATCH_ROWS: usize = 1000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pass {
     Nothing,
-    /// It deletes and corrects rows. Without a key, it adds them.
-    PresentKeys,
+    /// Corrects rows, and deletes some. Without a key, it adds them.
+    PresentKeys(Deletions),
     MissingKeys,
+}
+
+/// Which rows are deleted if the relation lacks their key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deletions {
+    None,
+    /// All but the documents with fields that the sink does not write.
+    Own,
+    All,
+}
+
+/// The findings of a comparison about the keys of a sink.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Keys {
+    /// Whether the relation has several rows with one key.
+    pub(super) is_repeated: bool,
+    /// Whether the table lacks a key.
+    pub(super) is_missing: bool,
+    /// The number of extra rows that were not deleted.
+    pub(super) left_rows: u64,
 }
 
 /// The rows of both sides that have one key.
@@ -39,22 +59,22 @@ struct Group {
     /// The row that the table should have.
     expected: Option<RowRef>,
     differs: bool,
-    is_in_table: bool,
+    /// The number of rows that the table has.
+    stored_rows: u64,
 }
 
 /// Looks at the rows of a sink by key, and corrects those that differ if it has a writer.
 pub(super) struct Repair {
     key: Vec<usize>,
     group: Option<Group>,
-    /// Whether the relation has several rows with one key.
-    pub(super) has_repeated_key: bool,
-    pub(super) has_missing_key: bool,
+    found: Keys,
     pass: Pass,
     target: Option<Target>,
 }
 
 struct Target {
     sink: SinkRef,
+    documents: Option<Arc<dyn Documents>>,
     writer: Box<dyn SinkWriter>,
     run: String,
     schema: SchemaRef,
@@ -84,41 +104,26 @@ pub(super) fn documents_of(
 }
 
 impl Repair {
-    /// Begins with the columns of a sink's key, which may be none.
+    /// Begins with the columns of a sink's key, which may be none. The rows will have the `compared` columns.
     pub(super) async fn new(
         key: Vec<usize>,
         spec: Option<&SinkSpec>,
+        compared: SchemaRef,
         pass: Pass,
         context: &ConnectorContext,
     ) -> Result<Self> {
-        let mut target = None;
-        if let Some(spec) = spec.filter(|_| pass != Pass::Nothing) {
-            let sink = sink_of(spec, context)?;
-            let run = format!("{REPAIR_RUN}{}", unique_id().simple());
-            let (writer, schema) = match documents_of(spec, context)? {
-                Some(documents) => (documents.repairer().await?, document_schema()),
-                None => (sink.writer(0, &run).await?, Arc::clone(&spec.schema)),
-            };
-            let fields =
-                schema.fields().iter().map(|field| Field::clone(field).with_nullable(true));
-            let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-            target = Some(Target {
-                sink,
-                writer,
-                run,
-                schema,
-                rows: Vec::new(),
-                weights: Vec::new(),
-                has_rows: false,
-            });
-        }
-        Ok(Self { key, group: None, has_repeated_key: false, has_missing_key: false, pass, target })
+        let target = match spec.filter(|_| pass != Pass::Nothing) {
+            Some(spec) => Some(Target::open(spec, compared, context).await?),
+            None => None,
+        };
+        Ok(Self { key, group: None, found: Keys::default(), pass, target })
     }
 
     /// Takes the next row of the comparison.
     pub(super) async fn push(&mut self, side: Option<Side>, row: RowRef) -> Result<()> {
         if self.key.is_empty() {
             // Without a key, a row cannot be deleted.
+            self.found.left_rows += u64::from(side == Some(Side::Extra));
             return if side == Some(Side::Missing) { self.write(&row, 1).await } else { Ok(()) };
         }
         let value = |row: &RowRef, column: usize| row.rows().column(column).slice(row.index, 1);
@@ -132,24 +137,40 @@ impl Repair {
             first: row.clone(),
             expected: None,
             differs: false,
-            is_in_table: false,
+            stored_rows: 0,
         });
         group.differs |= side.is_some();
-        group.is_in_table |= side != Some(Side::Missing);
+        group.stored_rows += u64::from(side != Some(Side::Missing));
         if side != Some(Side::Extra) {
-            self.has_repeated_key |= group.expected.replace(row).is_some();
+            self.found.is_repeated |= group.expected.replace(row).is_some();
         }
         Ok(())
     }
 
     async fn end_group(&mut self) -> Result<()> {
-        let group = self.group.take().filter(|group| group.differs && !self.has_repeated_key);
+        let group = self.group.take().filter(|group| group.differs && !self.found.is_repeated);
         let Some(group) = group else { return Ok(()) };
-        self.has_missing_key |= !group.is_in_table;
+        let is_in_table = group.stored_rows > 0;
+        self.found.is_missing |= !is_in_table;
         match group.expected {
-            _ if group.is_in_table == (self.pass == Pass::MissingKeys) => Ok(()),
+            _ if is_in_table == (self.pass == Pass::MissingKeys) => Ok(()),
             Some(row) => self.write(&row, 1).await,
-            None => self.write(&group.first, -1).await,
+            None if self.may_delete(&group.first) => self.write(&group.first, -1).await,
+            None => {
+                self.found.left_rows += group.stored_rows;
+                Ok(())
+            }
+        }
+    }
+
+    fn may_delete(&self, row: &RowRef) -> bool {
+        let documents = self.target.as_ref().and_then(|target| target.documents.as_ref());
+        match self.pass {
+            Pass::PresentKeys(Deletions::All) => true,
+            Pass::PresentKeys(Deletions::Own) => documents.is_none_or(|documents| {
+                !documents.has_other_fields(row.rows().column(1).as_string_view().value(row.index))
+            }),
+            _ => false,
         }
     }
 
@@ -161,26 +182,65 @@ impl Repair {
     }
 
     /// Commits the corrections.
-    pub(super) async fn finish(&mut self) -> Result<()> {
+    pub(super) async fn finish(mut self) -> Result<Keys> {
         self.end_group().await?;
-        let Some(mut target) = self.target.take() else { return Ok(()) };
-        target.flush().await?;
-        if !target.has_rows {
+        if let Some(target) = self.target {
+            target.commit().await?;
+        }
+        Ok(self.found)
+    }
+}
+
+impl Target {
+    async fn open(
+        spec: &SinkSpec,
+        compared: SchemaRef,
+        context: &ConnectorContext,
+    ) -> Result<Self> {
+        let run = format!("{REPAIR_RUN}{}", unique_id().simple());
+        let documents = documents_of(spec, context)?;
+        let mut spec = spec.clone();
+        if documents.is_none() {
+            // In its declared type, the key of an extra row could be rounded to the key of another row.
+            let fields = spec.schema.fields().iter().zip(compared.fields());
+            let fields = fields.map(|(declared, compared)| {
+                Field::clone(declared).with_data_type(compared.data_type().clone())
+            });
+            spec.schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        }
+        let sink = sink_of(&spec, context)?;
+        let writer = match &documents {
+            Some(documents) => documents.repairer().await?,
+            None => sink.writer(0, &run).await?,
+        };
+        Ok(Self {
+            sink,
+            documents,
+            writer,
+            run,
+            schema: compared,
+            rows: Vec::new(),
+            weights: Vec::new(),
+            has_rows: false,
+        })
+    }
+
+    async fn commit(mut self) -> Result<()> {
+        self.flush().await?;
+        if !self.has_rows {
             return Ok(());
         }
-        let committables = target.writer.prepare(Epoch(1), None).await?;
+        let committables = self.writer.prepare(Epoch(1), None).await?;
         let id = CommitId {
-            job: JobId::new(&target.run),
+            job: JobId::new(&self.run),
             generation: Generation(0),
             epoch: Epoch(1),
             last: true,
             ancestors: Vec::new(),
         };
-        target.sink.commit(&id, &committables).await
+        self.sink.commit(&id, &committables).await
     }
-}
 
-impl Target {
     async fn flush(&mut self) -> Result<()> {
         if self.rows.is_empty() {
             return Ok(());

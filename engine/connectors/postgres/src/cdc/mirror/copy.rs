@@ -21,7 +21,7 @@ use crate::connection::fields::malformed;
 use crate::connection::replication::Lsn;
 use crate::copy::Splitter;
 use crate::error::{Context, of_client, permanent, transient};
-use crate::types::MirrorDecoder;
+use crate::types::{AlteredValues, MirrorDecoder};
 
 /// Returns the snapshot, and passes the values `$1` of a key to COPY, which takes no parameters.
 const SNAPSHOT: &str = "SELECT txid_current_snapshot()::text, \
@@ -140,6 +140,7 @@ pub(super) async fn begin(
     let reader = Reader {
         lines: Some(Box::pin(lines.map_err(of_client).during(format_args!("copy {name}"))?)),
         decoder: MirrorDecoder::new(shape, &state.forms, name),
+        altered: AlteredValues::new(subscription),
         shape: shape.clone(),
         source: Arc::clone(source),
         catalog,
@@ -157,6 +158,7 @@ struct Reader {
     /// Its lines, until they have ended.
     lines: Option<Pin<Box<CopyOutStream>>>,
     decoder: MirrorDecoder,
+    altered: AlteredValues,
     shape: Shape,
     source: Arc<Source>,
     catalog: Catalog,
@@ -171,6 +173,7 @@ impl Reader {
             if let Some(text) = lines.try_next().await.map_err(of_client)? {
                 let line = splitter.split(&text);
                 self.decoder.push(|column| line.get(column))?;
+                self.altered.push(|column| line.get(column));
                 last = Some(text);
             } else {
                 self.lines = None;
@@ -188,7 +191,8 @@ impl Reader {
         let (columns, misfits) = self.decoder.finish()?;
         let rows =
             RecordBatch::try_new(Arc::clone(&self.shape.columns), columns).map_err(permanent)?;
-        Ok(Some((CopiedRows { rows, last_key, misfits }, self)))
+        let altered = self.altered.finish(&misfits);
+        Ok(Some((CopiedRows { rows, last_key, misfits, altered }, self)))
     }
 }
 

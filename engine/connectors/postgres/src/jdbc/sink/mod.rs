@@ -16,6 +16,7 @@ mod transaction;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::outbox::{Outbox, Stager, Staging};
@@ -29,6 +30,7 @@ use rainstorm_core::{Epoch, OperatorId, Result};
 use tokio::sync::OnceCell;
 
 use self::conversion::Converter;
+pub(super) use self::conversion::compared_type;
 use self::direct::{Buffering, Direct};
 use self::record::Layout;
 use self::target::PostgresTarget;
@@ -82,6 +84,7 @@ pub(super) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResul
     });
     Ok(Arc::new(PostgresSink {
         id: spec.id,
+        schema: Arc::clone(&spec.schema),
         outbox: outbox.transpose()?,
         buffering: Buffering::parse(&options)?,
         converter: OnceCell::new(),
@@ -92,6 +95,7 @@ pub(super) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResul
 #[derive(Debug)]
 struct PostgresSink {
     id: OperatorId,
+    schema: SchemaRef,
     table: Arc<SinkTable>,
     outbox: Option<Outbox>,
     buffering: Buffering,
@@ -113,6 +117,13 @@ impl Sink for PostgresSink {
         let converter = self.converter.get_or_try_init(|| Converter::open(jdbc));
         let stored = async { converter.await?.convert(jdbc, &rows).await };
         stored.await.during(format_args!("convert rows for table '{}'", jdbc.declared))
+    }
+
+    async fn normalized(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let jdbc = &self.table.jdbc;
+        let converter = self.converter.get_or_try_init(|| Converter::open(jdbc));
+        let normalized = async { converter.await?.normalize(&self.schema, &rows) };
+        normalized.await.during(format_args!("read table '{}'", jdbc.declared))
     }
 
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {

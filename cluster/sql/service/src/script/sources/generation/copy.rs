@@ -132,8 +132,9 @@ impl Generation {
         self.is_changed |= !events.is_empty() && !std::mem::replace(&mut copying.has_changes, true);
         if let Some(reading) = &mut self.reading {
             reading.recent.extend(events.iter().cloned());
-            if let Some(Copied { range, mut rows, misfits, last_key, includes, end, .. }) =
-                reading.copied.take()
+            if let Some(Copied {
+                range, mut rows, misfits, losses, last_key, includes, end, ..
+            }) = reading.copied.take()
             {
                 let is_included =
                     |event: &&TableEvent| event.transactions().iter().all(|it| includes(it));
@@ -159,6 +160,7 @@ impl Generation {
                 } else {
                     (copying.has_all_ranges, copying.rows) =
                         (last_key.is_none(), copying.rows + count);
+                    self.losses.extend(losses);
                     copying.after = last_key.or(copying.after.take());
                 }
                 (copying.end, self.is_changed) = (Some(end), true);
@@ -197,7 +199,7 @@ impl Generation {
             |reading: &mut Reading| reading.copied.as_ref().is_some_and(|it| has_passed(&it.end));
         let Some(Reading {
             mut recent,
-            copied: Some(Copied { mut parts, misfits, includes, .. }),
+            copied: Some(Copied { mut parts, misfits, losses, includes, .. }),
             ..
         }) = self.reading.take_if(is_passed)
         else {
@@ -216,6 +218,7 @@ impl Generation {
         let copied = with_uncommitted(self.rows(timeline).await?, parts.clone());
         parts.extend(self.resolve(timeline, &copied, &missing, context).await?.parts);
         self.state.misfits.extend(misfits);
+        self.losses.extend(losses);
         (self.state.phase, self.is_changed) = (Phase::Consistent, true);
         Ok(parts)
     }

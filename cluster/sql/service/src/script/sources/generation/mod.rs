@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use self::copy::Reading;
 use super::changes::{Resolved, TableEvent, resolve, rewritten};
+use super::losses::Losses;
 use super::misfits::{Misfits, admit};
 use super::status::Progress;
 
@@ -70,6 +71,8 @@ pub(super) struct Generation {
     reading: Option<Reading>,
     /// The changes of the next commit that do not come from the log.
     parts: Vec<Part>,
+    /// The losses of the ranges that this leader has copied, which for a twin are all ranges.
+    pub(super) losses: Losses,
 }
 
 fn table_of(
@@ -128,7 +131,16 @@ impl Generation {
 
     fn of_state(name: &str, id: GenerationId, state: State) -> Result<Self> {
         let (table, relation) = table_of(name, &id, &state.subscription)?;
-        Ok(Self { id, table, relation, state, is_changed: false, reading: None, parts: Vec::new() })
+        Ok(Self {
+            id,
+            table,
+            relation,
+            state,
+            is_changed: false,
+            reading: None,
+            parts: Vec::new(),
+            losses: Losses::default(),
+        })
     }
 
     pub(super) fn subscription(&self) -> &Subscription {
