@@ -252,3 +252,13 @@ def test_the_demo_takes_a_dialect_and_prints_no_warning(rainstorm):
     finally:
         demo.terminate()
         demo.wait()
+
+
+def test_statements_run_with_more_slots_than_the_greatest_parallelism(rainstorm):
+    rainstorm.slots = 300
+    api = start(rainstorm)
+    api.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)")
+    api.sql("CREATE MATERIALIZED VIEW v AS SELECT COUNT(*) AS n FROM t")
+    assert api.sql("SELECT n FROM v") == [[2]]
+    stream = "SET 'execution.runtime-mode' = 'streaming'; SET 'pipeline.max-parallelism' = '4'"
+    assert api.sql(f"{stream}; SELECT id % 1, SUM(id) FROM t GROUP BY id % 1") == [[0, 3]]

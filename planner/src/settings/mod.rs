@@ -23,6 +23,8 @@ use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_core::time::Zone;
 use sqlparser::tokenizer::Span;
 
+#[doc(hidden)]
+pub use self::keys::PARALLELISM_MAX;
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
     CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF, KEYS, Key,
@@ -30,7 +32,7 @@ use self::keys::{
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
-pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, PARALLELISM_MAX, ROLE_SETTING, SEARCH_PATH};
+pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, ROLE_SETTING, SEARCH_PATH};
 pub(crate) use self::timeline::{Cursors, LogRows};
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse, parse_position};
@@ -201,10 +203,15 @@ impl Settings {
         self.values.iter().map(|(key, value)| (*key, value.as_str()))
     }
 
-    /// Returns `parallelism.default`; `None` leaves it to the cluster.
+    /// Returns `parallelism.default`; `None` leaves it to the cluster. A parallelism that the cluster has chosen is
+    /// at most `pipeline.max-parallelism`.
     #[must_use]
     pub fn parallelism(&self) -> Option<usize> {
-        self.fixed_parallelism.or_else(|| self.value(PARALLELISM).parse().ok())
+        let parallelism =
+            self.fixed_parallelism.or_else(|| self.value(PARALLELISM).parse().ok())?;
+        let is_by_cluster = self.is_parallelism_implied || self.fixed_parallelism.is_some();
+        let key_groups = self.number(MAX_PARALLELISM) as usize;
+        Some(if is_by_cluster { parallelism.min(key_groups) } else { parallelism })
     }
 
     /// Sets whether the present `parallelism.default` is the cluster's number of slots. A view on the

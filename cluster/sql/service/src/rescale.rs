@@ -18,6 +18,7 @@ use rainstorm_master::registry::scale::{Scalable, Scale, widths};
 use tokio::sync::watch;
 
 use crate::events::Stop;
+use crate::planning::usable_slots;
 use crate::small_views::Growth;
 
 /// The interval at which the number of slots is polled.
@@ -35,13 +36,13 @@ pub(crate) struct Rescaler {
     clock: ClockRef,
     workers: Workers,
     jobs: Arc<Jobs>,
-    /// The number of slots, at least 1. One task polls it for all jobs.
+    /// The number of usable slots. One task polls it for all jobs.
     slots: watch::Receiver<usize>,
 }
 
 impl Rescaler {
     pub(crate) fn new(clock: &ClockRef, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
-        let (sender, slots) = watch::channel(workers.total_slots().max(1));
+        let (sender, slots) = watch::channel(usable_slots(workers));
         rainstorm_base::spawn(poll_slots(Arc::clone(clock), workers.clone(), sender));
         Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs), slots }
     }
@@ -54,7 +55,7 @@ impl Rescaler {
         if jobs.is_empty() {
             return Err(invalid(format!("there is no running INSERT job {name}")));
         }
-        let scale = Scale { asked: Some(parallelism), slots: self.workers.total_slots() };
+        let scale = Scale { asked: Some(parallelism), slots: usable_slots(&self.workers) };
         let mut widest = 0;
         for job in jobs {
             let width = self.rescale_job(&job, scale, parallelism).await?;
@@ -142,7 +143,7 @@ impl Rescaler {
 /// Publishes the number of slots for as long as a rescaler exists.
 async fn poll_slots(clock: ClockRef, workers: Workers, slots: watch::Sender<usize>) {
     while !slots.is_closed() {
-        let now = workers.total_slots().max(1);
+        let now = usable_slots(&workers);
         slots.send_if_modified(|known| std::mem::replace(known, now) != now);
         clock.sleep(POLL_INTERVAL).await;
     }

@@ -35,7 +35,7 @@ pub(super) enum Kind {
 }
 
 /// The maximum number of subtasks per stage.
-pub(crate) const PARALLELISM_MAX: u64 = 256;
+pub const PARALLELISM_MAX: u64 = 256;
 
 pub(super) const CHECKPOINT_DIRECTORY: &str = "execution.checkpointing.dir";
 pub(super) const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
@@ -184,7 +184,7 @@ pub(super) const KEYS: &[Key] = &[
         name: PARALLELISM,
         default: "",
         kind: Kind::Number { min: 1, max: PARALLELISM_MAX },
-        description: "subtasks per stage; unset: one per slot of the cluster",
+        description: "subtasks per stage; unset: one per slot of the cluster, up to 256",
     },
     Key {
         name: MAX_PARALLELISM,

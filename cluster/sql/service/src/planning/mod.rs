@@ -39,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::planned::{Planned, RequestHost};
 pub(crate) use self::replanning::{ReplanInputs, Replanner};
+pub(crate) use self::settings::usable_slots;
 use self::settings::{
     default_parallelism, reset_default_parallelism, reset_restored, reset_script_state,
 };
@@ -305,7 +306,7 @@ impl ScriptPlanner {
         let own: BTreeMap<_, _> = changed(&session);
         let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
         settings::restore(&mut session, restored());
-        let (settings, slots) = (changed(&session), self.workers.total_slots().max(1));
+        let (settings, slots) = (changed(&session), usable_slots(&self.workers));
         let is_implied = default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (accounts, needs) = (self.accounts(request).await?, Needs::default());

@@ -3,11 +3,17 @@
 use rainstorm_core::ErrorKind;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_jobs::Failure;
+use rainstorm_master::nodes::workers::Workers;
 use rainstorm_planner::context::Session;
-use rainstorm_planner::settings::TimelineUse;
+use rainstorm_planner::settings::{PARALLELISM_MAX, TimelineUse};
 
 /// The setting for the number of tasks per operator.
 const PARALLELISM: &str = "parallelism.default";
+
+/// Returns the number of slots that one job can use. A large cluster has more than the greatest parallelism.
+pub(crate) fn usable_slots(workers: &Workers) -> usize {
+    workers.total_slots().clamp(1, PARALLELISM_MAX as usize)
+}
 
 /// Resets the parallelism if it is the number of slots, which is the script's default and not the
 /// session's choice. Returns whether it was.
