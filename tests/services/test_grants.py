@@ -202,3 +202,74 @@ def test_rows_stop_when_a_privilege_is_lost(database, receiver):
     assert len(receiver.accepted()) == 3
     boss.sql("ALTER SINK feed OWNER TO boss")
     assert [change["after"]["id"] for change in receiver.wait_for(4)][2:] == [3, 4]
+
+
+def test_a_definition_needs_the_rights_on_its_sequences_and_types(database):
+    database.rainstorm.sql(
+        f"CREATE USER boss PASSWORD '{PASSWORD}' ROLE admin;"
+        f"CREATE USER guest PASSWORD '{PASSWORD}' ROLE none"
+    )
+    numbered = "bigint DEFAULT nextval('billing.numbers')"
+    with connect(database, "boss") as boss, connect(database, "guest") as guest:
+        for connection in (boss, guest):
+            connection.execute("SET 'table.sql-dialect' = 'postgres'")
+        boss.execute(f"""CREATE SCHEMA billing; CREATE SEQUENCE billing.numbers START 5000;
+            CREATE TYPE billing.state AS ENUM ('due', 'paid');
+            CREATE TABLE invoices (n {numbered}, state billing.state DEFAULT 'due'::billing.state);
+            CREATE VIEW due AS SELECT 'due'::billing.state AS state;
+            GRANT CREATE ON SCHEMA public TO guest; GRANT SELECT ON invoices, due TO guest""")
+        guest.execute("CREATE TABLE own (n bigint, s text); CREATE SEQUENCE counter OWNED BY own.n")
+        guest.execute("CREATE TABLE copied AS SELECT state FROM due")
+        guest.execute("ALTER TABLE own RENAME TO mine; ALTER TABLE mine RENAME TO own")
+        with_sequence = [
+            f"CREATE TABLE a (n {numbered})",
+            f"ALTER TABLE own ADD COLUMN m {numbered}",
+            "ALTER TABLE own ALTER n SET DEFAULT 1 + nextval('billing.numbers'::regclass)",
+            "CREATE TABLE b LIKE invoices (EXCLUDING OPTIONS)",
+            f"DO $$ BEGIN CREATE TABLE c (n {numbered}); END $$",
+        ]
+        with_type = [
+            "CREATE TABLE d (state billing.state)",
+            "ALTER TABLE own ADD COLUMN state billing.state",
+            "ALTER TABLE own ALTER s TYPE billing.state USING NULL",
+            "SELECT 'due'::billing.state",
+            "SELECT enum_range(NULL::billing.state)",
+            "CREATE VIEW e AS SELECT CAST('due' AS billing.state) AS state",
+        ]
+        with_owner = [
+            "ALTER SEQUENCE counter OWNED BY invoices.n",
+            "CREATE SEQUENCE f OWNED BY invoices.n",
+        ]
+
+        def check_refused(statements):
+            for sql in statements:
+                print(sql)
+                with pytest.raises(psycopg.errors.InsufficientPrivilege):
+                    guest.execute(sql)
+
+        check_refused(with_sequence + with_type + with_owner)
+        boss.execute("GRANT INSERT ON invoices TO guest")
+        inserted = guest.execute("INSERT INTO invoices DEFAULT VALUES RETURNING *")
+        assert inserted.fetchall() == [(5000, "due")]
+        boss.execute("REVOKE INSERT ON invoices FROM guest; GRANT USAGE ON SCHEMA billing TO guest")
+        check_refused(with_sequence + with_owner)
+        boss.execute("GRANT UPDATE ON billing.numbers TO guest")
+        for sql in with_sequence + with_type:
+            guest.execute(sql)
+        boss.execute("REVOKE UPDATE ON billing.numbers FROM guest")
+        guest.execute("ALTER TABLE a ADD COLUMN note text; ALTER TABLE a RENAME TO renamed")
+        for table, number in (("renamed", 5001), ("b", 5002)):
+            inserted = guest.execute(f"INSERT INTO {table} DEFAULT VALUES RETURNING n")
+            assert inserted.fetchall() == [(number,)]
+
+
+def test_a_role_outlasts_reset_all(database):
+    with database.connect() as connection:
+        connection.execute("CREATE ROLE nobody; CREATE TABLE t (n int)")
+        for end in ("RESET ROLE", "DISCARD ALL"):
+            for sql in ("SET ROLE nobody", "RESET ALL", "RESET"):
+                connection.execute(sql)
+                with pytest.raises(psycopg.errors.InsufficientPrivilege):
+                    connection.execute("SELECT * FROM t")
+            connection.execute(end)
+            assert connection.execute("SELECT * FROM t").fetchall() == []

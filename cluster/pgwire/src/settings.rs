@@ -148,13 +148,19 @@ impl Settings {
         Ok(())
     }
 
-    /// Gives a new session the settings of the startup message.
-    pub(super) async fn reset_all(&mut self, session: &mut Session) -> Result<()> {
+    /// Gives a new session the settings of the startup message, without its role if it `keeps_role`.
+    pub(super) async fn reset_all(
+        &mut self,
+        session: &mut Session,
+        keeps_role: bool,
+    ) -> Result<()> {
         for name in std::mem::take(&mut self.stored).keys() {
             session.set_variable(format!("{VARIABLE_PREFIX}{name}"), None);
         }
         for (name, value) in self.defaults.clone() {
-            self.set(session, &name, Some(&value)).await?;
+            if !(keeps_role && name == ROLE) {
+                self.set(session, &name, Some(&value)).await?;
+            }
         }
         Ok(())
     }

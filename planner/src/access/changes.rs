@@ -2,7 +2,7 @@
 //!
 //! The catalogs are compared, so no kind of statement can change the object of another user.
 
-use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation};
+use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation, TableDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::queries::{check_columns, check_tables};
@@ -40,14 +40,37 @@ impl Rights<'_> {
             }
             if change != Change::Dropped && command.is_none() {
                 stored(&after.catalog, space, &name)?;
+                self.check_references(before, &after.catalog, &name)?;
             }
         }
         let temporary = after.temporary.changes_since(&self.session.temporary);
         let mut defined = temporary.iter().filter(|(.., change)| *change != Change::Dropped);
         defined.try_for_each(|(space, name, _)| {
             self.check_free(*space, name)?;
+            self.check_references(&self.session.temporary, &after.temporary, name)?;
             stored(&after.temporary, *space, name).map(drop)
         })
+    }
+
+    /// Checks what a statement has added to an object: the table in the OWNED BY of a sequence, and the sequences
+    /// in the defaults of a table. Whoever may insert into that table can then take their values.
+    fn check_references(self, before: &Catalog, after: &Catalog, name: &str) -> Checked {
+        let Some(table) = after.exact_table(name) else { return Ok(()) };
+        let earlier = before.exact_table(name);
+        let owned_by = |table: &TableDefinition| table.as_sequence()?.owned_by.clone();
+        if let Some((owner, _)) = owned_by(table)
+            && owned_by(table) != earlier.and_then(|earlier| owned_by(earlier))
+            && self.session.table(&owner).is_some_and(|owner| !owner.temporary)
+        {
+            self.check_owner(Namespace::Relation, &owner)?;
+        }
+        let earlier =
+            earlier.iter().flat_map(|table| table.attributes.declarations.default_sequences());
+        let earlier: Vec<_> = earlier.collect();
+        let sequences = table.attributes.declarations.default_sequences();
+        sequences
+            .filter(|sequence| !earlier.contains(sequence))
+            .try_for_each(|sequence| self.holder.check_nextval(sequence))
     }
 
     pub(super) fn check_owner(self, space: Namespace, name: &str) -> Checked {

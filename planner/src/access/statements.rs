@@ -10,12 +10,13 @@ use super::options::{check_hint, check_option, check_options, check_settings};
 use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, only_admins};
 use crate::error::SqlError;
+use crate::pg_schema::parse_name;
 use crate::settings::Settings;
 use crate::syntax::{Action, ColumnAction};
 use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
-    PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName, Verb,
-    ViewCommand, Write,
+    PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName,
+    TableOption, Verb, ViewCommand, Write,
 };
 use crate::transaction::{LockMode, TransactionCommand};
 use crate::users::{Role, UserCommand};
@@ -130,6 +131,7 @@ impl Rights<'_> {
             create.with_options().filter(|it| it.key != "path" || Some(&it.value) != staged),
         )?;
         check_columns(&create.columns, create.watermark.as_ref())?;
+        self.check_types(&create.options)?;
         create.like.iter().try_for_each(|like| self.check_sees(like))?;
         let copies = create.like_strategy(LikeFeature::Options) != LikeStrategy::Excluding;
         if let Some(like) = create.like.as_ref().filter(|_| copies) {
@@ -144,6 +146,18 @@ impl Rights<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Checks the enum types that these options give to columns. The planner reports an unknown type.
+    fn check_types(self, options: &[TableOption]) -> Checked {
+        let mut named =
+            options.iter().filter(|option| matches!(option.typed_column(), Some((_, false))));
+        named.try_for_each(|option| {
+            let found =
+                parse_name(&option.value).and_then(|parts| self.session.named_relation(&parts));
+            let checked = found.map_or(Ok(()), |found| self.holder.check_type(found.name()));
+            checked.map_err(|error| error.or_at(option.value_span))
+        })
     }
 
     fn check_insert(self, insert: &Insert) -> Checked {
@@ -325,11 +339,13 @@ impl Rights<'_> {
             Alteration::ModifyWatermark(_, expr) => check_tables(expr),
             Alteration::Actions(actions) => actions.iter().try_for_each(|action| match action {
                 Action::Add { elements, .. } => {
+                    self.check_types(&elements.constraints)?;
                     check_columns(&elements.columns, elements.watermark.as_ref())
                 }
                 Action::AlterColumn(_, action)
-                    if let ColumnAction::SetType { using, .. } = &**action =>
+                    if let ColumnAction::SetType { written, using, .. } = &**action =>
                 {
+                    self.check_types(written.as_slice())?;
                     check_tables(using)
                 }
                 _ => Ok(()),

@@ -116,7 +116,17 @@ pub(super) fn forget_options(table: &mut TableDefinition) {
     table.options.clear();
     // Unique indexes are constraints, and not a property of the files.
     let indexes = table.unique_indexes().cloned().collect();
+    let declarations = std::mem::take(&mut table.attributes.declarations);
     table.attributes = Attributes { indexes, ..Attributes::default() };
+    // The defaults stay, so the copy uses their sequences too.
+    for (column, original) in declarations.columns {
+        if !original.default_sequences.is_empty() {
+            table.declare(&column, |copy| {
+                copy.default = original.default;
+                copy.default_sequences = original.default_sequences;
+            });
+        }
+    }
     table.kind = TableKind::Plain;
 }
 

@@ -125,6 +125,28 @@ impl Holder {
         self.check_below(name, privilege, false, &mut BTreeSet::new())
     }
 
+    /// Checks that it may take values from the sequence with exactly this name, or from the identities of such a
+    /// table. That needs INSERT or UPDATE on it, or INSERT on a table whose default uses the sequence.
+    pub(crate) fn check_nextval(&self, name: &str) -> Checked {
+        let catalog = self.catalog.shared();
+        let may_insert = |table: &str| self.check(table, Privilege::Insert).is_ok();
+        let has_default = |table: &str| {
+            let declarations =
+                catalog.exact_table(table).map(|table| &table.attributes.declarations);
+            declarations.is_some_and(|own| own.default_sequences().any(|sequence| sequence == name))
+        };
+        let mut tables = catalog.mentioning(Namespace::Relation, name).into_iter();
+        if may_insert(name) || tables.any(|table| has_default(table) && may_insert(table)) {
+            return Ok(());
+        }
+        self.check(name, Privilege::Update)
+    }
+
+    /// Checks that it may name the type with exactly this name.
+    pub(crate) fn check_type(&self, name: &str) -> Checked {
+        self.check_schema(self.catalog.split(name).0, Privilege::Usage)
+    }
+
     /// Checks that it may read all inputs of a materialized view, whose errors show their values.
     fn check_inputs(&self, view: &str) -> Checked {
         let record = self

@@ -18,8 +18,8 @@ pub use self::audience::Audience;
 pub(crate) use self::holder::{Holder, roles_of};
 pub use self::needs::Needs;
 pub(crate) use self::reading::{
-    as_owner_of, as_user, check_call, check_error_values, check_external, check_read, hidden_reads,
-    is_for_user, is_visible, note_hidden_read, unrestricted,
+    as_owner_of, as_user, check_call, check_error_values, check_external, check_read, check_type,
+    hidden_reads, is_for_user, is_visible, note_hidden_read, unrestricted,
 };
 use crate::error::{SqlError, SqlErrorCode};
 

@@ -127,6 +127,12 @@ pub(crate) fn check_read(relation: &Relation) -> Checked {
     }
 }
 
+/// Checks that a cast may name the type with exactly this name.
+pub(crate) fn check_type(name: &str) -> Checked {
+    let reader = READING.with_borrow(|reading| reading.as_ref()?.reader.clone());
+    reader.map_or(Ok(()), |reader| reader.check_type(name))
+}
+
 /// Checks that the values in the errors of a view may be read.
 pub(crate) fn check_error_values(errors: &str) -> Checked {
     let reader = READING.with_borrow(|reading| reading.as_ref()?.reader.clone());

@@ -171,9 +171,9 @@ impl Settings {
         Ok(())
     }
 
-    /// Restores the defaults of all settings.
+    /// Restores the defaults of all settings but the role. As in PostgreSQL, only RESET ROLE ends that.
     pub fn reset_all(&mut self) {
-        self.values.retain(|key, _| *key == OPEN_TRANSACTION);
+        self.values.retain(|key, _| [OPEN_TRANSACTION, ROLE_SETTING].contains(key));
     }
 
     /// Returns the value of a setting as a string.

@@ -341,7 +341,7 @@ impl Client {
         for reset in StatementText::split("RESET")? {
             self.session.execute(&reset, &[]).await?;
         }
-        self.settings.reset_all(&mut self.session).await
+        self.settings.reset_all(&mut self.session, true).await
     }
 
     async fn discard_all(&mut self) -> Result<()> {
@@ -352,7 +352,7 @@ impl Client {
         (self.cursors, self.statements) = Default::default();
         Box::pin(self.session.unlock_all()).await?;
         self.session.discard();
-        self.settings.reset_all(&mut self.session).await
+        self.settings.reset_all(&mut self.session, false).await
     }
 }
 

@@ -150,6 +150,11 @@ impl Declarations {
         *self == Self::default()
     }
 
+    /// Returns the names of the sequences that the defaults use.
+    pub fn default_sequences(&self) -> impl Iterator<Item = &String> {
+        self.columns.values().flat_map(|column| &column.default_sequences)
+    }
+
     /// Returns the names of the tables, types and sequences that they refer to.
     pub fn mentioned(&self) -> impl Iterator<Item = &String> {
         let of_columns = self.columns.values();

@@ -54,8 +54,8 @@ fn sequence<'a>(call: &Call<'a>) -> Result<(&'a TableDefinition, SequenceFile)> 
     })
 }
 
-/// Returns the sequence of the first argument, if the statement may change it. A user needs UPDATE on the
-/// sequence, or else `privilege` on the sequence or on a table that uses it.
+/// Returns the sequence of the first argument, if the statement may change it. `privilege` is INSERT to take a
+/// value, and UPDATE to set one.
 fn changed(call: &Call<'_>, privilege: Privilege) -> Result<SequenceFile> {
     let (table, file) = sequence(call)?;
     let (session, holder) = (&call.snapshot.session, &call.snapshot.holder);
@@ -65,23 +65,10 @@ fn changed(call: &Call<'_>, privilege: Privilege) -> Result<SequenceFile> {
             format!("cannot call {} in a read-only transaction", call.name),
         ));
     }
-    let uses_it = |user: &&str| {
-        session.table(user).is_some_and(|user| {
-            user.attributes.declarations.mentioned().any(|name| *name == table.name)
-        })
-    };
-    let users = session
-        .catalog
-        .shared()
-        .mentioning(rainstorm_catalog::Namespace::Relation, &table.name)
-        .into_iter();
-    let mut users = users
-        .filter(|_| table.as_sequence().is_some() && privilege == Privilege::Insert)
-        .filter(uses_it);
-    if holder.check(&table.name, privilege).is_err()
-        && !users.any(|user| holder.check(user, privilege).is_ok())
-    {
-        holder.check(&table.name, Privilege::Update)?;
+    if privilege == Privilege::Insert {
+        holder.check_nextval(&table.name)?;
+    } else {
+        holder.check(&table.name, privilege)?;
     }
     Ok(file)
 }

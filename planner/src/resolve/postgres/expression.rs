@@ -240,6 +240,9 @@ impl Resolver<'_> {
         };
         let (sql, enum_type) = (self.spelling(data_type), self.enum_type(data_type));
         let (from, to) = (self.typed(&mut value, scope), Kind::named(&sql));
+        if let Some(Kind::Enum(name)) = &enum_type {
+            self.errors.extend(crate::privileges::check_type(name).err());
+        }
         if let Some(to) = enum_type.filter(|_| !is_try) {
             self.check_label(&mut value, &from, &to);
             *expr = value;
