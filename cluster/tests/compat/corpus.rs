@@ -142,6 +142,8 @@ macro_rules! items {
 }
 
 items! {
+    views_with_version_5_of_sql_semantics_continue: "0.5.0-semantics/orders_and_errors",
+    views_of_0_4_0_keep_results_that_were_corrected: "a452bad0/orders_and_errors",
     windows_of_0_4_0_resume: "a452bad0/windows",
     joins_of_0_4_0_resume: "a452bad0/joins",
     aggregates_of_0_4_0_resume: "a452bad0/aggregates",

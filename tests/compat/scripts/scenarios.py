@@ -658,9 +658,10 @@ class CorrectedViews(Scenario):
     """Running views whose results version 4 of SQL semantics corrects."""
 
     crashes = True
+    views = semantics.VIEWS_CORRECTED_IN_4
 
     def begin(self, cluster: Cluster, will_stop: bool) -> None:
-        views = semantics.VIEWS_CORRECTED_IN_4.items()
+        views = self.views.items()
         created = [f"CREATE MATERIALIZED VIEW {name} AS {select}" for name, select in views]
         statements = [semantics.VIEW_TABLES, *created, semantics.EARLIER_READERS, "FLUSH"]
         cluster.sql(PostgresDialect.dialect + ";".join(statements))
@@ -675,7 +676,13 @@ class CorrectedViews(Scenario):
         """FLUSH has waited for the views, whose jobs never finish."""
 
     def final_checks(self) -> dict[str, Command]:
-        return {name: query(f"SELECT * FROM {name}") for name in semantics.VIEWS_CORRECTED_IN_4}
+        return {name: query(f"SELECT * FROM {name}") for name in self.views}
+
+
+class ViewsCorrectedIn5(CorrectedViews):
+    """Running views whose results version 5 of SQL semantics corrects."""
+
+    views = semantics.VIEWS_CORRECTED_IN_5
 
 
 class Pipeline(Scenario):
@@ -1153,6 +1160,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         LaterCorrections("patterns_and_subqueries", semantics.CORRECTED_IN_3),
         LaterCorrections("casts", semantics.CORRECTED_IN_4),
         CorrectedViews("corrected_views"),
+        ViewsCorrectedIn5("orders_and_errors"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),

@@ -176,6 +176,18 @@ INSERT INTO readers VALUES (4, 3, 0.004, '[]', '2031-06-09', '2031-06-10', '1-2 
   (5, 2, 0.001, '100', '2031-06-04', '2031-06-05', '2 days', 1);
 INSERT INTO loans VALUES (72, 2)"""
 
+# The materialized views whose results or plans version 5 corrects, over the same tables.
+VIEWS_CORRECTED_IN_5 = {
+    "named_windows": "SELECT id, sum(id) OVER w AS total FROM readers WINDOW w AS (ORDER BY bits)",
+    "paired": "SELECT string_agg(id::text, ',') AS ids, string_agg(due::text, ',') AS dues "
+    "FROM readers",
+    "outer_keys": "SELECT r.id, l.id AS loan FROM readers r "
+    "LEFT JOIN loans l ON l.reader = 3 / r.base::int",
+    "rolled_up": "SELECT span, sum(6 / base::int) AS shares FROM readers GROUP BY ROLLUP (span)",
+    "correlated": "SELECT id, (SELECT sum(l.id / l.reader) FROM loans l WHERE l.reader = r.id) "
+    "AS total FROM readers r",
+}
+
 FLINK = Job(
     "flink",
     "GroupAggregate",
