@@ -8,7 +8,7 @@ caused by the clause, or by the cached plan.
 import re
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from expressions import Grammar
@@ -17,6 +17,8 @@ from psycopg.pq import DiagnosticField, ExecStatus
 
 # The expression itself differs, which test_postgres_expressions.py judges.
 OTHER_VALUE = "another value"
+# The listed difference in the order of arrays.
+NULL_ELEMENTS = "rows and arrays: NULL elements"
 # A plan is cached when its shape is seen again, so the last run finds one that other literals made.
 RUNS = 3
 ROWS = 5
@@ -67,6 +69,8 @@ class Outcome:
     sql: str
     ours: Result
     theirs: Result
+    # The verdict if they differ.
+    difference: str = UNEXPLAINED
 
     @property
     def verdict(self) -> str:
@@ -75,9 +79,7 @@ class Outcome:
         # A violated CHECK is an answer.
         if self.ours.error and (self.theirs.error or not self.ours.error.startswith("23")):
             return BOTH_FAIL if self.theirs.error else REFUSED
-        if self.ours == self.theirs:
-            return EQUAL
-        return OTHER_VALUE if self.clause == "SELECT" else UNEXPLAINED
+        return EQUAL if self.ours == self.theirs else self.difference
 
     def __str__(self) -> str:
         return f"{self.verdict} in {self.clause}: {self.sql}\n  {self.ours}\n  {self.theirs}"
@@ -162,25 +164,32 @@ class Clauses:
         selected: dict[str, Outcome] = {}
         expressions = [self.expression(seed, run) for run in range(RUNS)]
         for sql in dict.fromkeys(expressions):
-            selected[sql] = self.run("SELECT", f"SELECT {sql} FROM leaves ORDER BY id")
+            outcome = self.run("SELECT", f"SELECT {sql} FROM leaves ORDER BY id")
+            selected[sql] = replace(outcome, difference=OTHER_VALUE)
             yield selected[sql]
         if any(outcome.verdict != EQUAL for outcome in selected.values()):
             return
+        values = (value or "" for outcome in selected.values() for (value,) in outcome.theirs.rows)
+        has_null = any(re.search(r"[{,]NULL[,}]", value) for value in values)
+        for outcome in self.in_clauses(seed, [(sql, selected[sql].theirs) for sql in expressions]):
+            yield replace(outcome, difference=NULL_ELEMENTS) if has_null else outcome
+
+    def in_clauses(self, seed: int, expressions: list[tuple[str, Result]]) -> Iterator[Outcome]:
+        """Each run has its expression, and compares it with one of the values that it has."""
         runs = []
-        for run, sql in enumerate(expressions):
-            # The row of the value differs from row k for some operators, and not for others.
+        for run, (sql, selected) in enumerate(expressions):
             operator = ("=", "<", ">=", "<>")[seed // 2 % 4]
-            value = quoted(selected[sql].theirs.rows[(run + seed // 8) % (ROWS - 1)][0])
+            value = quoted(selected.rows[(run + seed // 8) % (ROWS - 1)][0])
             condition = f"({sql} {operator} {value})"
             excluded = condition.replace("leaves.", "excluded.")
             runs.append({"e": sql, "p": condition, "k": run + 1, "excluded": excluded})
-        has_columns = "leaves." in expressions[0]
+        has_columns = "leaves." in expressions[0][0]
         for clause in QUERIES if has_columns else OF_CONSTANTS:
             yield from (self.run(clause, QUERIES[clause].format(**parts)) for parts in runs)
         if has_columns:
             yield from self.checks(str(runs[0]["p"]))
         else:
-            yield from self.defaults(expressions[0], selected[expressions[0]].theirs)
+            yield from self.defaults(*expressions[0])
 
     def expression(self, seed: int, run: int) -> str:
         def write(value: int) -> str:
@@ -197,8 +206,8 @@ class Clauses:
 
     def defaults(self, expression: str, selected: Result) -> Iterator[Outcome]:
         (sql_type,) = self.theirs.execute("SELECT format_type(%s, NULL)", selected.types).fetchone()
-        # A column of plain `numeric` has a fixed scale.
-        sql_type = sql_type.replace("numeric", "numeric(38, 18)")
+        # A column of plain `numeric` has a fixed scale, and shows no trailing zeros.
+        sql_type = sql_type.replace("numeric", "numeric(38, 12)")
         columns = f"id int, value {sql_type} DEFAULT {expression}"
         insert = "INSERT INTO target (id) VALUES ({}) RETURNING value"
         yield from self.with_table("DEFAULT", columns, insert, RUNS)
@@ -209,5 +218,5 @@ class Clauses:
         if created.verdict == EQUAL:
             for row in range(1, runs + 1):
                 outcome = self.run(clause, insert.format(row))
-                yield Outcome(clause, f"{created.sql}; {outcome.sql}", outcome.ours, outcome.theirs)
+                yield replace(outcome, sql=f"{created.sql}; {outcome.sql}")
         self.run(clause, "DROP TABLE IF EXISTS target")
