@@ -1,6 +1,7 @@
 //! Read-only questions about tables and expressions that several phases of the planner ask.
 
 pub(crate) mod comparison;
+mod fallible;
 mod fields;
 mod lineage;
 mod names;
@@ -16,6 +17,7 @@ use rainstorm_core::graph::{ScanChanges, ScanRequest, SinkSpec, SourceSpec};
 use rainstorm_core::option::{MetadataColumn, metadata_key};
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::fallible::{can_fail, node_can_fail};
 pub(crate) use self::fields::{leaf, narrowed};
 pub(crate) use self::lineage::{Lineage, Measure};
 pub(crate) use self::names::{free_name, internal_name};

@@ -22,7 +22,8 @@ use super::{Check, has_watermark};
 use crate::analyzer::analyze_expression;
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::rewrite::{Simplify, can_fail, simplified};
+use crate::inspect::can_fail;
+use crate::rewrite::{Simplify, simplified};
 use crate::stream::{Pinned, Watermark, node_of, unaliased};
 use crate::visit::Rewrite;
 

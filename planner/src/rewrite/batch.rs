@@ -10,7 +10,6 @@ use datafusion::optimizer::Optimizer;
 use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::aggregate_name;
 
-use super::expression::fallible::can_fail;
 use super::expression::staged::compile_staged_expressions;
 use super::overrides::eliminate_empty::EliminateEmpty;
 use super::overrides::extract_join_keys::ExtractJoinKeys;
@@ -19,6 +18,7 @@ use super::overrides::prune_projections::PruneProjections;
 use super::overrides::push_down_filters::PushDownFilters;
 use super::{JoinOrder, Optimization, Rule, Rules, run, with_ordered_joins};
 use crate::execution::Engine;
+use crate::inspect::can_fail;
 use crate::stream::Results;
 use crate::subquery::mark_joins::MarkSubqueries;
 use crate::walk::{any_expression, any_node, has_expression};

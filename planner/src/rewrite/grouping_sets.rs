@@ -23,8 +23,8 @@ use datafusion::logical_expr::{
 use rainstorm_core::graph::ChangelogMode;
 use rainstorm_core::semantics::SemanticsVersion;
 
-use super::{can_fail, filtered};
-use crate::inspect::internal_name;
+use super::filtered;
+use crate::inspect::{can_fail, internal_name};
 use crate::stream::{Results, derive};
 use crate::walk::{any_expression, any_node};
 

@@ -44,7 +44,6 @@ use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::optimize_batch;
-pub(crate) use self::expression::fallible::{can_fail, node_can_fail};
 pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
 pub(crate) use self::joins::{JoinOrder, is_delta_join, with_delta_joins};

@@ -9,8 +9,8 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, lit};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::join_key;
 
+use crate::inspect::can_fail;
 use crate::lower::Lowering;
-use crate::rewrite::can_fail;
 
 impl Lowering<'_> {
     /// Marks the fallible keys on each side of a view's join that keeps its unmatched rows.

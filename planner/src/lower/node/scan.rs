@@ -16,14 +16,13 @@ use rainstorm_core::graph::{
 
 use super::shared_source::{shared_log, watermark_rule};
 use crate::error::{fail, unsupported};
-use crate::inspect::{check_source, describe, narrowed, source_options};
+use crate::inspect::{can_fail, check_source, describe, narrowed, source_options};
 use crate::lower::expr::physical;
 use crate::lower::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of};
 use crate::lower::scan_site::ScanSite;
 use crate::lower::subexpression::{self, free_name, part_name};
 use crate::lower::{Lowering, add_checks};
-use crate::rewrite::can_fail;
 use crate::visit::Rewrite;
 
 impl Lowering<'_> {

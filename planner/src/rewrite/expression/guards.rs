@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_core::traverse::Traverse as _;
 
-use super::fallible::{can_fail, node_can_fail};
+use crate::inspect::{can_fail, node_can_fail};
 use crate::normalize::chains::balanced_tree;
 use crate::visit::Rewrite;
 use crate::walk::{each_expression, parts_of};

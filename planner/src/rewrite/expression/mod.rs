@@ -2,6 +2,5 @@
 
 pub(super) mod casts;
 pub(super) mod durations;
-pub(super) mod fallible;
 pub(super) mod guards;
 pub(super) mod staged;

@@ -22,7 +22,7 @@ use rainstorm_core::traverse::Traverse as _;
 
 use super::has_ttl_hint;
 use crate::infer::{DELTA_JOINS, choose};
-use crate::rewrite::can_fail;
+use crate::inspect::can_fail;
 use crate::stream::{
     Derived, JoinMethod, Results, TemporalJoin, column_of, derive, is_lookup, node_of, unaliased,
 };

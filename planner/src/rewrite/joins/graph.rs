@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_catalog::CatalogTable;
 
-use crate::rewrite::expression::fallible::can_fail;
+use crate::inspect::can_fail;
 use crate::stream::{Derived, JoinMethod, conditions};
 
 /// A set of a graph's inputs, with one bit for each.

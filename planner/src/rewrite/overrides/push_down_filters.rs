@@ -21,9 +21,9 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::traverse::Traverse as _;
 
 use crate::infer::{FILTERS_ABOVE_STATE, choose};
-use crate::inspect::{Lineage, SECURITY_BARRIER};
+use crate::inspect::{Lineage, SECURITY_BARRIER, can_fail};
 use crate::normalize::nondeterministic::nondeterministic_calls;
-use crate::rewrite::{Inlined, can_fail};
+use crate::rewrite::Inlined;
 
 /// DataFusion's `PushDownFilter`, restricted to the cases in which it is correct.
 #[derive(Debug)]

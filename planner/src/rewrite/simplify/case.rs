@@ -10,8 +10,8 @@ use rainstorm_core::traverse::Traverse as _;
 
 use super::constants::{null_like, truth, unknown};
 use super::{RULES, pass};
+use crate::inspect::node_can_fail;
 use crate::normalize::nondeterministic::nondeterministic_calls;
-use crate::rewrite::expression::fallible::node_can_fail;
 
 /// The most branches that may be true in a CASE that is expanded. The result grows quadratically.
 const MAX_EXPANDED_BRANCHES: usize = 2;

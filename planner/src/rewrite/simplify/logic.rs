@@ -11,7 +11,7 @@ use datafusion::logical_expr::utils::{conjunction, split_binary, split_conjuncti
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Like, Operator, binary_expr};
 
 use super::constants::truth;
-use crate::rewrite::expression::fallible::can_fail;
+use crate::inspect::can_fail;
 
 /// `x AND TRUE` => `x`, `x AND FALSE` => `FALSE`, and likewise for OR.
 pub(super) fn drop_constant_operand(expr: &Expr, _: &SimplifyContext) -> Result<Option<Expr>> {
