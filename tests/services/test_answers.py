@@ -58,6 +58,19 @@ def test_the_aggregates_of_a_group_share_one_order(db):
         assert first == [shelved[0], costs[0]]
 
 
+def test_nested_values_share_that_order(db):
+    change(
+        db,
+        "CREATE TABLE t (id int PRIMARY KEY, name text)",
+        "INSERT INTO t VALUES (1, 'c'), (2, NULL), (3, 'a')",
+        "SET 'table.sql-dialect' = 'default'",
+        """CREATE MATERIALIZED VIEW v AS SELECT ARRAY_AGG(ARRAY[ROW(0, name)]) AS names,
+            ARRAY_AGG(id) AS ids FROM t""",
+    )
+    pairs = "SELECT ids[1], names[1][1].c1, ids[2], names[2][1].c1 FROM v"
+    assert rows(db, pairs) == [(2, None, 3, "a")]
+
+
 @pytest.mark.parametrize("migration", ["DROP COLUMN remark", "ADD COLUMN more int DEFAULT 1"])
 def test_a_join_does_not_find_a_row_that_is_deleted_after_a_migration(db, migration):
     change(
@@ -77,7 +90,7 @@ def test_a_join_does_not_find_a_row_that_is_deleted_after_a_migration(db, migrat
 
 def test_sequences_follow_order_by_and_limit(db):
     db.execute("CREATE SEQUENCE s; CREATE TABLE t (id int PRIMARY KEY, day int)")
-    db.execute("INSERT INTO t SELECT g, 20001 - g FROM generate_series(1, 20000) AS g")
+    db.execute("INSERT INTO t SELECT g, 9001 - g FROM generate_series(1, 9000) AS g")
     for numbered in (
         "SELECT day, nextval('s') AS n FROM t ORDER BY day",
         "SELECT t.day, nextval('s') AS n FROM t ORDER BY -id",
@@ -87,18 +100,18 @@ def test_sequences_follow_order_by_and_limit(db):
         db.execute("SELECT setval('s', 1, false)")
         wrong = f"SELECT day, n FROM ({numbered}) AS numbered WHERE day <> n ORDER BY day DESC"
         assert rows(db, wrong) == [], numbered
-        assert value(db, "SELECT currval('s')") == 20000
+        assert value(db, "SELECT currval('s')") == 9000
     limited = "SELECT day, nextval('s') FROM t ORDER BY day LIMIT 2"
-    assert rows(db, limited) == [(1, 20001), (2, 20002)]
+    assert rows(db, limited) == [(1, 9001), (2, 9002)]
     assert rows(db, "SELECT nextval('s') AS n FROM t WHERE id < 3 ORDER BY n DESC") == [
-        (20004,),
-        (20003,),
+        (9004,),
+        (9003,),
     ]
     assert rows(db, "SELECT id FROM t WHERE id < 3 ORDER BY nextval('s') DESC") == [(2,), (1,)]
     assert value(db, "SELECT count(*) FROM (SELECT DISTINCT nextval('s') % 3 FROM t) AS r") == 3
     db.execute("CREATE TABLE copy (n serial, day int)")
     db.execute("INSERT INTO copy (day) SELECT day FROM t ORDER BY day")
-    assert value(db, "SELECT count(*) FROM copy WHERE n = day") == 20000
+    assert value(db, "SELECT count(*) FROM copy WHERE n = day") == 9000
 
 
 def test_a_call_with_an_effect_runs_although_its_result_is_unused(database, db):

@@ -72,6 +72,8 @@ pub use internal::like_escape::{LIKE_PATTERN, like_pattern};
 pub use internal::normalize_floats::{EQUAL_FLOATS, EQUAL_NANS, holds_floats};
 pub use internal::ordinality::WITH_ORDINALITY;
 pub use internal::rename_fields::{RENAME_FIELDS, renamed};
+#[doc(hidden)]
+pub use internal::sort_key::sort_key;
 pub use internal::sort_key::{FIRST_IN_ORDER, SORT_KEY};
 pub use internal::staged::{STAGED, argument_column, staged_call, step_column};
 pub use internal::volatile::{

@@ -14,7 +14,8 @@ use arrow::row::{RowConverter, SortField};
 use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
-    Accumulator, ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    Accumulator, ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility, lit,
 };
 pub use rainstorm_core::wording::function_names::SORT_KEY;
 
@@ -24,6 +25,13 @@ pub const FIRST_IN_ORDER: &str = "first_in_order";
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of = |count| Signature::any(count, Volatility::Immutable);
     vec![Arc::new(SortKey(of(3)).into()), Arc::new(FirstInOrder(of(2)).into())]
+}
+
+/// Encodes a row or an array as bytes that sort in its ascending order, with NULL first.
+#[must_use]
+pub fn sort_key(value: Expr) -> Expr {
+    let function = ScalarUDF::from(SortKey(Signature::any(3, Volatility::Immutable)));
+    function.call(vec![value, lit(false), lit(true)])
 }
 
 fn is_set(flag: &ColumnarValue) -> bool {

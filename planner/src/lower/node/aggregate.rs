@@ -139,13 +139,15 @@ impl Lowering<'_> {
             };
             keys.push(layout.add(&key, &field));
         }
-        let mut calls = Vec::new();
-        for (index, expr) in aggregate.aggr_expr.iter().enumerate() {
-            let output = Arc::clone(&aggregate.schema.fields()[groups.len() + index]);
-            calls.push(self.call(call_of(expr)?, output, &input, logical)?);
-        }
+        let written = aggregate.aggr_expr.iter().map(|expr| call_of(expr).cloned());
+        let mut written = written.collect::<Result<Vec<_>>>()?;
         if known.changes == ChangelogMode::Retract && self.version >= SemanticsVersion::V5 {
-            share_order(&mut calls);
+            share_order(&mut written, logical)?;
+        }
+        let mut calls = Vec::new();
+        for (index, call) in written.iter().enumerate() {
+            let output = Arc::clone(&aggregate.schema.fields()[groups.len() + index]);
+            calls.push(self.call(call, output, &input, logical)?);
         }
         for call in &calls {
             for column in columns_of(exprs_of(call)) {

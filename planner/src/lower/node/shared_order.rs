@@ -7,40 +7,58 @@
 //! ARRAY_AGG(name), ARRAY_AGG(price)  =>  ARRAY_AGG(name ORDER BY name, price), ARRAY_AGG(price ORDER BY name, price)
 //! ```
 
-use std::sync::Arc;
+use datafusion::common::DFSchema;
+use datafusion::error::Result;
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::{ExprSchemable as _, SortExpr};
+use rainstorm_functions::sort_key;
 
-use arrow::compute::SortOptions;
-use datafusion::physical_expr::PhysicalSortExpr;
-use datafusion::physical_expr::expressions::Literal;
-use rainstorm_core::graph::AggregateCall;
+use crate::rewrite::filtered;
 
 const ORDER_DEPENDENT: [&str; 4] = ["array_agg", "string_agg", "first_value", "last_value"];
 
 /// Appends the common sort keys to the calls of one aggregation.
-pub(super) fn share_order(calls: &mut [AggregateCall]) {
-    let keys: Vec<_> = calls.iter().map(|call| tie_breakers(call, calls)).collect();
+pub(super) fn share_order(calls: &mut [AggregateFunction], schema: &DFSchema) -> Result<()> {
+    let keys = calls.iter().map(|call| tie_breakers(call, calls, schema));
+    let keys = keys.collect::<Result<Vec<_>>>()?;
     for (call, keys) in calls.iter_mut().zip(keys) {
-        call.order_by.extend(keys);
+        call.params.order_by.extend(keys);
     }
+    Ok(())
 }
 
-fn shows_order(call: &AggregateCall) -> bool {
-    !call.distinct && ORDER_DEPENDENT.contains(&call.function.name())
+fn shows_order(call: &AggregateFunction) -> bool {
+    !call.params.distinct && ORDER_DEPENDENT.contains(&call.func.name())
 }
 
-/// Returns the arguments of the calls that have the order of `call`, unless their own values suffice.
-fn tie_breakers(call: &AggregateCall, all: &[AggregateCall]) -> Vec<PhysicalSortExpr> {
-    let is_peer = |other: &&AggregateCall| shows_order(other) && other.order_by == call.order_by;
-    let mut keys = Vec::new();
-    for argument in all.iter().filter(is_peer).flat_map(|peer| &peer.args) {
-        let key = PhysicalSortExpr::new(Arc::clone(argument), SortOptions::default());
-        if argument.downcast_ref::<Literal>().is_none() && !keys.contains(&key) {
-            keys.push(key);
+/// Returns the arguments of the calls that have the order of `call`, unless its own values suffice.
+fn tie_breakers(
+    call: &AggregateFunction,
+    all: &[AggregateFunction],
+    schema: &DFSchema,
+) -> Result<Vec<SortExpr>> {
+    let order = &call.params.order_by;
+    let mut values = Vec::new();
+    for peer in all.iter().filter(|peer| shows_order(peer) && peer.params.order_by == *order) {
+        for argument in peer.params.args.iter().filter(|argument| argument.any_column_refs()) {
+            let value = filtered(argument.clone(), peer.params.filter.as_deref(), schema);
+            if !values.contains(&value) {
+                values.push(value);
+            }
         }
     }
-    if keys.len() < 2 || !shows_order(call) {
-        return Vec::new();
+    if values.len() < 2 || !shows_order(call) {
+        return Ok(Vec::new());
     }
-    keys.retain(|key| call.order_by.iter().all(|own| !own.expr.eq(&key.expr)));
-    keys
+    let mut keys = Vec::new();
+    for mut value in values {
+        // DataFusion takes some rows and arrays for equal if it cannot compare them.
+        if value.get_type(schema)?.is_nested() {
+            value = sort_key(value);
+        }
+        if order.iter().all(|key| key.expr != value) {
+            keys.push(value.sort(true, true));
+        }
+    }
+    Ok(keys)
 }
