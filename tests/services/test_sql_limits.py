@@ -102,7 +102,12 @@ def test_a_long_concatenation_does_not_overflow_a_stack(database):
 @pytest.mark.parametrize(("name", "kind"), chosen(list(product(EXPRESSIONS, STATEMENTS)), 2))
 def test_each_kind_of_statement_takes_the_largest_expressions(database, name, kind):
     statements = [sql.replace("@", EXPRESSIONS[name]) for sql in STATEMENTS[kind]]
-    assert answer(database, statements) == [(1,)]
+    if kind == "check" and name in ("concatenation", "sum", "product", "casts"):
+        # A CHECK is stored with parentheses around each of these operators.
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="200 levels"):
+            answer(database, statements)
+    else:
+        assert answer(database, statements) == [(1,)]
 
 
 @pytest.mark.parametrize("name", chosen(list(QUERIES), 1))

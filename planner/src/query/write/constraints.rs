@@ -11,14 +11,16 @@ use sqlparser::ast::SetExpr;
 use sqlparser::tokenizer::Span;
 
 use crate::analyzer::analyze_expression;
-use crate::bind::bind_expression;
+use crate::bind::{StagedExpression, bind_expression};
 use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
 use crate::lower::physical;
 use crate::resolve::{parse_constraint, resolve_expression, written_columns};
+use crate::rewrite::{Simplify, simplified};
 use crate::syntax::{Identity, Insert, is_default};
+use crate::walk::parts_of;
 
 /// Binds the stored SQL of a CHECK to the physical columns of its table.
 ///
@@ -41,7 +43,12 @@ pub(crate) fn bind_check(
     let bind = || {
         let schema = DFSchema::try_from(Arc::clone(&schema))?;
         let bound = bind_expression(context, &expr, &schema)?;
-        physical(&analyze_expression(bound, schema.clone(), context)?.0, &schema)
+        let (mut typed, _) = analyze_expression(bound, schema.clone(), context)?;
+        // The optimizer compiles the steps of a deep expression.
+        if parts_of(&typed).into_iter().any(|part| StagedExpression::of(part).is_some()) {
+            typed = simplified(typed, &schema, Simplify::of(&context.session.settings))?;
+        }
+        physical(&typed, &schema)
     };
     bind().map_err(|error| from_datafusion(&error, Span::empty()))
 }
