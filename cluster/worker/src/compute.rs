@@ -3,13 +3,10 @@
 use std::future::Future;
 
 use rainstorm_base::runtime::OwnRuntime;
+use rainstorm_base::threads::STATEMENT_STACK_BYTES;
 use rainstorm_core::{Error, Result};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
-
-/// Expressions are evaluated recursively, and the planner accepts deep ones. Only the used part of
-/// a stack takes memory.
-const STACK_BYTES: usize = 64 << 20;
 
 /// A separate runtime with one thread per slot. Dropping it stops its tasks without waiting.
 pub(crate) struct Compute(OwnRuntime);
@@ -17,7 +14,10 @@ pub(crate) struct Compute(OwnRuntime);
 impl Compute {
     pub(crate) fn new(slots: usize) -> Result<Self> {
         let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(slots.max(1)).thread_name("compute").thread_stack_size(STACK_BYTES);
+        builder
+            .worker_threads(slots.max(1))
+            .thread_name("compute")
+            .thread_stack_size(STATEMENT_STACK_BYTES);
         let runtime = OwnRuntime::start(&mut builder);
         runtime.map(Self).map_err(|error| Error::io("start the compute threads", error))
     }
