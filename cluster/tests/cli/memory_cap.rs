@@ -6,9 +6,9 @@ use tokio::process::{Child, Command};
 use crate::Ran;
 
 const MEMORY_LIMIT: &str = "128 mb";
-/// An allocation beyond this size aborts a node. It includes the unused stacks of its threads, of
-/// which a planning thread alone has 256 MiB.
-const CAP_KIB: usize = 1280 << 10;
+/// An allocation beyond this size aborts a node. It includes the unused stacks of its threads: 256 MiB
+/// for planning, and 64 MiB for each thread of a runtime, whose number varies with the load.
+const CAP_KIB: usize = 4 << 20;
 /// The resident memory that a node may reach, with its code and its caches.
 const RESIDENT_KIB_MAX: usize = 640 << 10;
 
