@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::{JobGraph, OperatorNode, OperatorSpec, SinkSpec, SourceSpec};
+use super::{ExtensionSpec, JobGraph, OperatorNode, OperatorSpec, SinkSpec, SourceSpec};
 use crate::OperatorId;
 
 /// A source, an operator or a sink, with its inputs.
@@ -83,7 +83,8 @@ impl JobGraph {
 /// Returns the operator that stands for one of a stage, if any.
 fn unsplit(node: &OperatorNode) -> Option<Cow<'_, OperatorNode>> {
     match &node.spec {
-        OperatorSpec::LocalWindowAggregate(_) | OperatorSpec::ExtremeFilter(_) => None,
+        OperatorSpec::LocalWindowAggregate(_) => None,
+        spec if matches!(spec.extension(), Some(ExtensionSpec::ExtremeFilter(_))) => None,
         OperatorSpec::FinalWindowAggregate(last) => Some(Cow::Owned(OperatorNode {
             id: node.id,
             spec: OperatorSpec::WindowAggregate(last.whole.clone()),

@@ -1,7 +1,7 @@
 //! Builds operators from the nodes of a job graph.
 
 use rainstorm_core::Result;
-use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+use rainstorm_core::graph::{ExtensionSpec, OperatorNode, OperatorSpec};
 
 use super::aggregate::group_aggregate::GroupAggregate;
 use super::changelog::collect_errors::CollectErrors;
@@ -73,7 +73,9 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
             Box::new(ChangelogNormalize::new(spec, node, context)?)
         }
         OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
-        OperatorSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
+        OperatorSpec::ExtremeFilter(spec) => match spec {
+            ExtensionSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
+        },
         OperatorSpec::ConvertWatermark(spec) => Box::new(ConvertWatermark(*spec)),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::ChangelogSession(spec) => {

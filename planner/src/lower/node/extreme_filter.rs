@@ -92,8 +92,7 @@ impl Lowering<'_> {
         {
             let rows = if side == 0 { &mut sides.left } else { &mut sides.right };
             let schema = Arc::clone(rows.schema(&self.flow)?);
-            rows.nodes[0] =
-                self.flow.chain(rows.nodes[0], OperatorSpec::ExtremeFilter(spec), schema, Some);
+            rows.nodes[0] = self.flow.chain(rows.nodes[0], spec.into(), schema, Some);
         }
         Ok(())
     }

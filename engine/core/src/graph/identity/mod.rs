@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use self::lineage::{canonical_inputs, lineages};
 use super::dataflow::{Node, NodeKind};
-use super::{JobGraph, OperatorNode, OperatorSpec};
+use super::{ExtensionSpec, JobGraph, OperatorNode};
 use crate::OperatorId;
 
 /// Computes the id of each node from the structure of the dataflow alone.
@@ -86,7 +86,7 @@ impl JobGraph {
 
 /// Such a filter is no node of the dataflow.
 fn is_extreme_filter(operator: &OperatorNode) -> bool {
-    matches!(operator.spec, OperatorSpec::ExtremeFilter(_))
+    matches!(operator.spec.extension(), Some(ExtensionSpec::ExtremeFilter(_)))
 }
 
 /// Computes ids from a signature for each node. The ids of 0.1.0 are computed by it too, so it is

@@ -1,8 +1,8 @@
 //! The specs of all operators, in the same families as their implementations in
 //! `rainstorm_runtime::operator`.
 //!
-//! To add an operator, implement [`Spec`] in a file of its family and add a line to `operators!`
-//! below.
+//! To add an operator, implement [`Spec`] in a file of its family and add a line to the
+//! extensions of `operators!` below.
 
 mod aggregate;
 mod changelog;
@@ -96,6 +96,13 @@ pub trait Spec {
 }
 
 impl OperatorSpec {
+    /// Returns the spec of an operator that has no variant of its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extension(&self) -> Option<&ExtensionSpec> {
+        if let Self::ExtremeFilter(spec) = self { Some(spec) } else { None }
+    }
+
     /// Returns whether the operator can spill its state to disk. State is spilled by key.
     #[must_use]
     pub fn can_spill(&self) -> bool {
@@ -126,13 +133,32 @@ impl OperatorSpec {
 }
 
 macro_rules! operators {
-    ($($(#[$doc:meta])* $name:ident($spec:ty),)*) => {
+    (
+        released { $($(#[$doc:meta])* $name:ident($spec:ty),)* }
+        extensions { $($(#[$extension_doc:meta])* $extension:ident($extension_spec:ty),)* }
+    ) => {
         /// The kind and parameters of an operator. Expressions and column indices refer to its
         /// input.
         #[derive(Debug, Clone, PartialEq)]
         pub enum OperatorSpec {
             $($(#[$doc])* $name($spec),)*
+            /// An operator whose spec is not public, such as the filter that the variant is named after.
+            ExtremeFilter(ExtensionSpec),
         }
+
+        /// The operators that have no variant of their own in [`OperatorSpec`], which is released and so
+        /// cannot gain any. Convert with `From` and [`OperatorSpec::extension`].
+        #[doc(hidden)]
+        #[derive(Debug, Clone, PartialEq)]
+        pub enum ExtensionSpec {
+            $($(#[$extension_doc])* $extension($extension_spec),)*
+        }
+
+        $(impl From<$extension_spec> for OperatorSpec {
+            fn from(spec: $extension_spec) -> Self {
+                Self::ExtremeFilter(ExtensionSpec::$extension(spec))
+            }
+        })*
 
         impl Deref for OperatorSpec {
             type Target = dyn Spec;
@@ -140,6 +166,7 @@ macro_rules! operators {
             fn deref(&self) -> &Self::Target {
                 match self {
                     $(Self::$name(spec) => spec,)*
+                    $(Self::ExtremeFilter(ExtensionSpec::$extension(spec)) => spec,)*
                 }
             }
         }
@@ -148,12 +175,16 @@ macro_rules! operators {
             fn write(&self, values: &mut Vec<Value>) {
                 match self {
                     $(Self::$name(spec) => spec.write_as(stringify!($name), values),)*
+                    $(Self::ExtremeFilter(ExtensionSpec::$extension(spec)) => {
+                        spec.write_as(stringify!($extension), values);
+                    })*
                 }
             }
 
             fn read(reader: &mut Reader<'_>) -> Result<Self> {
                 match String::read(reader)?.as_str() {
                     $(stringify!($name) => Fields::read(reader).map(Self::$name),)*
+                    $(stringify!($extension) => <$extension_spec>::read(reader).map(Self::from),)*
                     other => Err(unknown(other)),
                 }
             }
@@ -162,77 +193,81 @@ macro_rules! operators {
 }
 
 operators! {
-    /// Computes one output column per expression.
-    Project(ProjectSpec),
-    /// Keeps the rows that satisfy a predicate.
-    Filter(FilterSpec),
-    /// Emits one row for each element of a row's arrays.
-    Unnest(UnnestSpec),
-    /// Converts changes to insertions, with the row kind as the first column.
-    ChangelogEncode(ChangelogEncodeSpec),
-    /// Appends non-deterministic values to each row, and repeats them when the row is retracted.
-    Materialize(MaterializeSpec),
-    /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
-    WindowAssign(WindowSpec),
-    /// Appends the window columns to the rows of a session once it closes.
-    SessionAssign(SessionAssignSpec),
-    /// Like `SessionAssign`, for the rows that remain after applying changelog records.
-    ChangelogSession(ChangelogSessionSpec),
-    /// Aggregates per window and key, and emits a window when the watermark passes its end.
-    WindowAggregate(WindowAggregateSpec),
-    /// Pre-aggregates window slices before the exchange. It has no checkpointed state.
-    LocalWindowAggregate(LocalWindowAggregateSpec),
-    /// Merges the partial aggregates after the exchange.
-    FinalWindowAggregate(FinalWindowAggregateSpec),
-    /// Aggregates per key without a window, and emits changes.
-    GroupAggregate(GroupAggregateSpec),
-    /// Joins rows of the same window.
-    WindowJoin(WindowJoinSpec),
-    /// Joins append-only streams whose event times lie within an interval.
-    IntervalJoin(IntervalJoinSpec),
-    /// Joins streams without a time bound, and emits changes. Flink calls this a regular join.
-    ChangelogJoin(ChangelogJoinSpec),
-    /// Joins a stream (port 0) with a bounded table (port 1), which is read completely first.
-    LookupJoin(LookupJoinSpec),
-    /// Computes `OVER` functions with any frame, and emits changes.
-    OverAggregate(OverAggregateSpec),
-    /// Computes `OVER` functions over the preceding rows of an append-only stream, and emits each
-    /// row once.
-    RunningAggregate(RunningAggregateSpec),
-    /// Emits the first N rows of each key, as changes.
-    TopN(TopNSpec),
-    /// Emits the first rows of an append-only stream, in one subtask.
-    Limit(LimitSpec),
-    /// Sorts a bounded append-only stream, in one subtask.
-    Sort(SortSpec),
-    /// Converts the watermark between instants and the local time of a zone.
-    ConvertWatermark(ConvertWatermarkSpec),
-    /// Stores the rows of a source by key, and turns its upserts into a changelog.
-    ChangelogNormalize(ChangelogNormalizeSpec),
-    /// Turns a changelog into upserts, by dropping the old row of each update.
-    DropUpdateBefore(DropUpdateBeforeSpec),
-    /// Retracts or inserts rows when the current time passes them.
-    TimeFilter(TimeFilterSpec),
-    /// Joins each row with the version of its key at the row's time, or with the last version.
-    TemporalJoin(TemporalJoinSpec),
-    /// Joins a stream with the rows that a connector looks up for each batch.
-    ExternalLookupJoin(ExternalLookupSpec),
-    /// Emits one row for each match of a pattern.
-    MatchRecognize(MatchRecognizeSpec),
-    /// Emits rows in the order of their event time, in one subtask.
-    TemporalSort(TemporalSortSpec),
-    /// Supplies the old and the unchanged values that a database leaves out of its log.
-    ChangelogComplete(ChangelogCompleteSpec),
-    /// Gives rows another watermark than that of their source.
-    ReplaceWatermark(ReplaceWatermarkSpec),
-    /// Appends the result of a Python function to each row.
-    PythonCall(PythonCallSpec),
-    /// Emits the sum of the changes between two barriers.
-    NetChanges(NetChangesSpec),
-    /// Drops rows that cannot have the maximum or the minimum of their window.
-    ExtremeFilter(ExtremeFilterSpec),
-    /// Keeps the rows that a view has skipped, and emits the changes of its errors.
-    CollectErrors(CollectErrorsSpec),
-    /// Maintains the result of a recursive query, in one subtask.
-    Recursion(RecursionSpec),
+    released {
+        /// Computes one output column per expression.
+        Project(ProjectSpec),
+        /// Keeps the rows that satisfy a predicate.
+        Filter(FilterSpec),
+        /// Emits one row for each element of a row's arrays.
+        Unnest(UnnestSpec),
+        /// Converts changes to insertions, with the row kind as the first column.
+        ChangelogEncode(ChangelogEncodeSpec),
+        /// Appends non-deterministic values to each row, and repeats them when the row is retracted.
+        Materialize(MaterializeSpec),
+        /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
+        WindowAssign(WindowSpec),
+        /// Appends the window columns to the rows of a session once it closes.
+        SessionAssign(SessionAssignSpec),
+        /// Like `SessionAssign`, for the rows that remain after applying changelog records.
+        ChangelogSession(ChangelogSessionSpec),
+        /// Aggregates per window and key, and emits a window when the watermark passes its end.
+        WindowAggregate(WindowAggregateSpec),
+        /// Pre-aggregates window slices before the exchange. It has no checkpointed state.
+        LocalWindowAggregate(LocalWindowAggregateSpec),
+        /// Merges the partial aggregates after the exchange.
+        FinalWindowAggregate(FinalWindowAggregateSpec),
+        /// Aggregates per key without a window, and emits changes.
+        GroupAggregate(GroupAggregateSpec),
+        /// Joins rows of the same window.
+        WindowJoin(WindowJoinSpec),
+        /// Joins append-only streams whose event times lie within an interval.
+        IntervalJoin(IntervalJoinSpec),
+        /// Joins streams without a time bound, and emits changes. Flink calls this a regular join.
+        ChangelogJoin(ChangelogJoinSpec),
+        /// Joins a stream (port 0) with a bounded table (port 1), which is read completely first.
+        LookupJoin(LookupJoinSpec),
+        /// Computes `OVER` functions with any frame, and emits changes.
+        OverAggregate(OverAggregateSpec),
+        /// Computes `OVER` functions over the preceding rows of an append-only stream, and emits each
+        /// row once.
+        RunningAggregate(RunningAggregateSpec),
+        /// Emits the first N rows of each key, as changes.
+        TopN(TopNSpec),
+        /// Emits the first rows of an append-only stream, in one subtask.
+        Limit(LimitSpec),
+        /// Sorts a bounded append-only stream, in one subtask.
+        Sort(SortSpec),
+        /// Converts the watermark between instants and the local time of a zone.
+        ConvertWatermark(ConvertWatermarkSpec),
+        /// Stores the rows of a source by key, and turns its upserts into a changelog.
+        ChangelogNormalize(ChangelogNormalizeSpec),
+        /// Turns a changelog into upserts, by dropping the old row of each update.
+        DropUpdateBefore(DropUpdateBeforeSpec),
+        /// Retracts or inserts rows when the current time passes them.
+        TimeFilter(TimeFilterSpec),
+        /// Joins each row with the version of its key at the row's time, or with the last version.
+        TemporalJoin(TemporalJoinSpec),
+        /// Joins a stream with the rows that a connector looks up for each batch.
+        ExternalLookupJoin(ExternalLookupSpec),
+        /// Emits one row for each match of a pattern.
+        MatchRecognize(MatchRecognizeSpec),
+        /// Emits rows in the order of their event time, in one subtask.
+        TemporalSort(TemporalSortSpec),
+        /// Supplies the old and the unchanged values that a database leaves out of its log.
+        ChangelogComplete(ChangelogCompleteSpec),
+        /// Gives rows another watermark than that of their source.
+        ReplaceWatermark(ReplaceWatermarkSpec),
+        /// Appends the result of a Python function to each row.
+        PythonCall(PythonCallSpec),
+        /// Emits the sum of the changes between two barriers.
+        NetChanges(NetChangesSpec),
+        /// Keeps the rows that a view has skipped, and emits the changes of its errors.
+        CollectErrors(CollectErrorsSpec),
+        /// Maintains the result of a recursive query, in one subtask.
+        Recursion(RecursionSpec),
+    }
+    extensions {
+        /// Drops rows that cannot have the maximum or the minimum of their window.
+        ExtremeFilter(ExtremeFilterSpec),
+    }
 }

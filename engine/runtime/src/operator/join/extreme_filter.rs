@@ -133,7 +133,7 @@ mod tests {
         let window = Window::Tumble { size_ms: 100, offset_ms: 0 };
         let spec =
             ExtremeFilterSpec { value: 0, is_maximum, time: 1, window, between_ms: [0, 100] };
-        Harness::new(OperatorSpec::ExtremeFilter(spec), &["v:int t:ts"], "v:int t:ts")
+        Harness::new(OperatorSpec::from(spec), &["v:int t:ts"], "v:int t:ts")
     }
 
     #[test]
