@@ -11,9 +11,9 @@ const TABLE: &str = "CREATE TABLE events (ts TIMESTAMP(3), WATERMARK FOR ts AS t
   'connector' = 'filesystem', 'path' = 'events', 'format' = 'csv',
   'source.monitor-interval' = '50 ms');";
 const COUNTS: &str = "SELECT COUNT(*) AS n FROM events GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE);";
-const FUTURE: &str = "2024-01-01 00:00:00\n2036-01-01 00:00:01\n";
+const FUTURE: &str = "2024-01-01 00:00:00\n2026-01-01 00:00:01\n";
 const LATER: &str = "2024-01-01 00:01:00\n2024-01-01 00:02:00\n";
-const ADVANCED: &str = "watermark of events advanced to 2036-01-01 00:00:00.999 by split '";
+const ADVANCED: &str = "watermark of events advanced to 2026-01-01 00:00:00.999 by split '";
 
 /// Adds a complete file to the table.
 fn add(directory: &Path, name: &str, rows: &str) {

@@ -202,6 +202,13 @@ pub trait SourceReader: Send {
         None
     }
 
+    /// Returns how often the server has confirmed the lags, if a server that hangs is noticed only after a timeout.
+    /// The clock then advances a watermark only up to the last confirmation.
+    #[doc(hidden)]
+    fn confirmations(&self) -> Option<u64> {
+        None
+    }
+
     /// Reports that a checkpoint with these positions has been committed. It must not wait.
     fn checkpoint_committed(&mut self, _splits: &[Split]) {}
 

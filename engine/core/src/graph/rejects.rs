@@ -12,7 +12,7 @@ use datafusion::physical_expr::expressions::Column;
 
 use super::{
     ChangelogMode, CollectErrorsSpec, Edge, JobGraph, OperatorNode, OperatorSpec, Partitioning,
-    PatternTime, SinkSpec, SourceSpec, Stage, WindowSpec,
+    SinkSpec, SourceSpec, Stage,
 };
 use crate::{Error, OperatorId, Result, StageId};
 
@@ -238,22 +238,6 @@ impl JobGraph {
     /// Returns whether an operator of a stage can drop rows because they are late.
     #[must_use]
     pub fn drops_late_rows(&self, id: StageId) -> bool {
-        let drops = |node: &OperatorNode| match &node.spec {
-            OperatorSpec::WindowAggregate(spec) => {
-                !matches!(spec.window, WindowSpec::ProcessingTime { .. })
-            }
-            OperatorSpec::ChangelogJoin(spec) => spec.horizon.is_some(),
-            OperatorSpec::RunningAggregate(spec) => !spec.order_by.is_empty(),
-            OperatorSpec::TopN(spec) => spec.window.is_some(),
-            OperatorSpec::TemporalJoin(spec) => spec.left_time.is_some(),
-            OperatorSpec::MatchRecognize(spec) => spec.time == PatternTime::Event,
-            OperatorSpec::TemporalSort(_)
-            | OperatorSpec::SessionAssign(_)
-            | OperatorSpec::ChangelogSession(_)
-            | OperatorSpec::IntervalJoin(_)
-            | OperatorSpec::WindowJoin(_) => true,
-            _ => false,
-        };
-        self.stage(id).chain.iter().any(drops)
+        self.stage(id).chain.iter().any(|node| node.spec.drops_late_rows())
     }
 }

@@ -37,6 +37,7 @@ pub(crate) mod keys {
     pub const IS_TEMPORARY: &str = "is temporary";
     /// Encodes [`ScanRequest::data_identity`](crate::graph::ScanRequest::data_identity).
     pub const DATA_IDENTITY: &str = "data identity";
+    pub(super) const HOLDS_WATERMARK: &str = "holds watermark";
     pub(super) const IS_NORMALIZED: &str = "is normalized";
     pub(super) const COMPUTED_FROM: &str = "computed from";
     pub(super) const JSON_COLUMNS: &str = "json columns";
@@ -79,6 +80,9 @@ pub struct ScanRequest {
     /// The columns from which others are computed before they are normalized.
     #[doc(hidden)]
     pub computed_from: Vec<String>,
+    /// Whether the watermark waits until the stored rows are read. By default it does in a view.
+    #[doc(hidden)]
+    pub holds_watermark: Option<bool>,
     /// The tables of a shared source.
     pub(crate) shared_tables: Option<Vec<SharedEntry>>,
 }
@@ -118,6 +122,9 @@ impl ScanRequest {
             feeds_lookups: options.contains_key(FEEDS_LOOKUPS),
             is_temporary: options.contains_key(IS_TEMPORARY),
             is_normalized: options.contains_key(IS_NORMALIZED),
+            holds_watermark: options
+                .get(keys::HOLDS_WATERMARK)
+                .and_then(|value| value.parse().ok()),
             computed_from: computed_from.unwrap_or_default(),
             shared_tables: shared_tables.and_then(|json| serde_json::from_str(json).ok()),
         }
@@ -151,6 +158,7 @@ impl ScanRequest {
         set(options, IS_NORMALIZED, flag(self.is_normalized));
         let computed_from = Some(self.computed_from).filter(|names| !names.is_empty());
         set(options, COMPUTED_FROM, computed_from.map(|it| serde_json::json!(it).to_string()));
+        set(options, keys::HOLDS_WATERMARK, self.holds_watermark.map(|holds| holds.to_string()));
         set(options, SHARED_TABLES, shared_tables);
     }
 

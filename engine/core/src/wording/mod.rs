@@ -434,3 +434,11 @@ fn word_sql(word: &str) -> &str {
         word => word,
     }
 }
+
+/// Formats an event time, which is in milliseconds since 1970.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_time(ms: i64) -> String {
+    let time = chrono::DateTime::from_timestamp_millis(ms);
+    time.map_or_else(|| format!("{ms} ms"), |time| time.format("%Y-%m-%d %H:%M:%S%.3f").to_string())
+}

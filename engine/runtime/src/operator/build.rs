@@ -37,6 +37,7 @@ use super::stateless::unnest::Unnest;
 use super::window::changelog_session::ChangelogSession;
 use super::window::local_window_aggregate::LocalWindowAggregate;
 use super::window::session_assign::SessionAssign;
+use super::window::updating_aggregate::UpdatingWindowAggregate;
 use super::window::window_aggregate::WindowAggregate;
 use super::window::window_assign::WindowAssign;
 use super::{Operator, OperatorContext};
@@ -75,6 +76,12 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
         OperatorSpec::ExtremeFilter(spec) => match spec {
             ExtensionSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
+            ExtensionSpec::UpdatingWindowAggregate(spec) => {
+                Box::new(UpdatingWindowAggregate::new(spec, node, context)?)
+            }
+            ExtensionSpec::UpdatingSessionAssign(spec) => {
+                Box::new(SessionAssign::new(&spec.sessions, node, context)?.updating(spec.updates))
+            }
         },
         OperatorSpec::ConvertWatermark(spec) => Box::new(ConvertWatermark(*spec)),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),

@@ -3,6 +3,7 @@
 use arrow::array::{Array, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, not, take_record_batch};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::columns::milliseconds;
 use rainstorm_core::hash::hash_keys;
 use rainstorm_core::{Error, Result};
@@ -35,15 +36,29 @@ impl LateRowFilter {
 
     /// Returns the rows that are on time, and counts the others.
     pub(super) fn admit(&mut self, rows: &RecordBatch, out: &mut Output) -> Result<RecordBatch> {
+        without_late_rows(rows, &self.are_on_time(rows)?, out)
+    }
+
+    /// Like [`admit`](Self::admit), for rows that may have weights.
+    pub(super) fn admit_changes(&mut self, batch: &Batch, out: &mut Output) -> Result<Batch> {
+        let in_time = self.are_on_time(batch.rows())?;
+        let rows = without_late_rows(batch.rows(), &in_time, out)?;
+        if batch.weights().is_some() { batch.filter(&in_time) } else { Ok(Batch::insert(rows)) }
+    }
+
+    fn are_on_time(&mut self, rows: &RecordBatch) -> Result<BooleanArray> {
         let times = milliseconds(rows.column(self.time))?;
         let hashes =
             if self.watermarks.is_uniform() { Vec::new() } else { hash_keys(rows, &self.keys)? };
-        let passed = |row: usize| self.watermarks.for_hash(hashes.get(row).copied().unwrap_or(0));
-        let in_time: BooleanArray =
-            times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
+        let hash = |row: usize| hashes.get(row).copied().unwrap_or(0);
+        let in_time: BooleanArray = times
+            .iter()
+            .enumerate()
+            .map(|(row, time)| Some(!self.watermarks.has_closed(time?, hash(row))))
+            .collect();
         self.counts.late_rows += in_time.false_count() as u64;
         self.counts.untimed_rows += times.null_count() as u64;
-        without_late_rows(rows, &in_time, out)
+        Ok(in_time)
     }
 }
 

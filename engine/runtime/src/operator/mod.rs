@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark, PythonCall |
 //! | `aggregate` | GroupAggregate, and the accumulators |
-//! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
+//! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, their updating forms, ChangelogSession |
 //! | `join` | ChangelogJoin, IntervalJoin, ExtremeFilter, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
@@ -18,7 +18,7 @@
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
 mod aggregate;
-mod batch_watermark;
+pub(crate) mod batch_watermark;
 mod build;
 mod changelog;
 pub(crate) mod failures;
@@ -31,6 +31,7 @@ mod rank;
 mod recursion;
 mod spilling;
 mod stateless;
+mod stray_guard;
 pub(crate) mod takeover;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -44,7 +45,7 @@ use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::time::{TimestampMs, Watermark};
 
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
@@ -56,8 +57,10 @@ pub(crate) use join::probe::match_counts::MatchCounts;
 pub use output::Output;
 pub use rainstorm_core::graph::split_window_aggregates;
 pub(crate) use spilling::Spilling;
+pub(crate) use stray_guard::StrayGuard;
 #[doc(hidden)]
 pub use takeover::state_of_aggregates;
+pub(crate) use window::session_aggregate::SessionAggregate;
 
 /// The [timer](Operator::next_timer) of an operator that has deferred work.
 ///
@@ -300,6 +303,12 @@ pub trait Operator: Send {
     /// counts input and output rows itself.
     fn counts(&self) -> Counts {
         Counts::default()
+    }
+
+    /// Returns its late rows since it started, and its next window.
+    #[doc(hidden)]
+    fn event_time(&self) -> EventTimeStatus {
+        EventTimeStatus { late_rows: self.counts().late_rows, ..EventTimeStatus::default() }
     }
 }
 

@@ -4,18 +4,20 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use rainstorm_core::Result;
+use arrow::compute::concat_batches;
 use rainstorm_core::batch::Batch;
+use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::{Error, Result};
 
 use super::failures::Failures;
 
 /// Emitted bytes are charged to the budget in steps of this size.
 const BYTES_PER_RESERVATION: usize = 4 << 20;
-/// An output is [full](Output::is_full) with this many batches, or after a batch larger than
+/// An output is [full](Output::is_full) with this many rows, or after a batch larger than
 /// `SMALL_BATCH_BYTES`.
-pub(super) const SMALL_BATCHES_MAX: usize = 64;
-const SMALL_BATCH_BYTES: usize = 32 << 10;
+pub(super) const FULL_ROWS: usize = 1024;
+pub(super) const SMALL_BATCH_BYTES: usize = 32 << 10;
 
 /// Collects the batches that an operator emits.
 ///
@@ -29,6 +31,10 @@ pub struct Output {
     account: Option<(Arc<MemoryBudget>, &'static str)>,
     is_paused: bool,
     unaccounted_bytes: usize,
+    /// The rows that were emitted since the task last took a batch.
+    pushed_rows: usize,
+    /// Warnings about the input.
+    pub(crate) notes: InputNotes,
     /// The late rows of the current call; `None` if they go to no table.
     late: Option<Vec<RecordBatch>>,
     /// The rows for a dead-letter table, each with its reason.
@@ -70,6 +76,7 @@ impl Output {
     /// empty batch is dropped.
     pub fn push_own(&mut self, batch: Batch) {
         if !batch.is_empty() {
+            self.pushed_rows += batch.num_rows();
             self.batches.push_back((batch, None));
         }
     }
@@ -141,7 +148,24 @@ impl Output {
     /// Returns whether an operator that emits many batches, which may be tiny, should pause now.
     pub(super) fn is_full(&self) -> bool {
         let is_large = |(batch, _): &(Batch, _)| batch.memory_bytes() > SMALL_BATCH_BYTES;
-        self.batches.len() >= SMALL_BATCHES_MAX || self.batches.back().is_some_and(is_large)
+        self.pushed_rows >= FULL_ROWS || self.batches.back().is_some_and(is_large)
+    }
+
+    /// Unites the small batches of insertions with which the output begins.
+    ///
+    /// # Errors
+    /// `Compute` if Arrow's kernel fails.
+    pub(super) fn coalesce(&mut self) -> Result<()> {
+        let is_small = |batch: &Batch| batch.weights().is_none() && batch.num_rows() < FULL_ROWS;
+        let count = self.batches.iter().take_while(|(batch, _)| is_small(batch)).count();
+        if count > 1 {
+            let small: Vec<_> =
+                self.batches.drain(..count).map(|(batch, _)| batch.into_parts().0).collect();
+            let rows = concat_batches(small[0].schema_ref(), &small)
+                .map_err(|error| Error::compute("unite the results of windows", error))?;
+            self.put_back(Batch::insert(rows));
+        }
+        Ok(())
     }
 
     /// Clears the pause flag. If it was set, the caller must resume the operator.
@@ -152,6 +176,7 @@ impl Output {
     /// Removes the emitted batches, in order.
     pub fn drain(&mut self) -> impl Iterator<Item = Batch> + '_ {
         self.unaccounted_bytes = 0;
+        self.pushed_rows = 0;
         std::iter::from_fn(|| self.batches.pop_front().map(|(batch, _)| batch))
     }
 

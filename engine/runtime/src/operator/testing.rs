@@ -147,8 +147,8 @@ pub(crate) struct Harness {
     now: TimestampMs,
     /// The deltas of all its snapshots and the full tables of the last.
     saved: Vec<StateTable>,
-    /// The number of batches pending in the output before the operator's latest call.
-    waiting_batches: usize,
+    /// The output of earlier calls, which a task would have passed on.
+    emitted: Vec<Batch>,
     most_rows_at_once: usize,
 }
 
@@ -199,7 +199,7 @@ impl Harness {
             output,
             now: 0,
             saved,
-            waiting_batches: 0,
+            emitted: Vec::new(),
             most_rows_at_once: 0,
         }
     }
@@ -269,10 +269,9 @@ impl Harness {
 
     fn resume(&mut self) {
         loop {
-            let new = self.output.batches.range(self.waiting_batches..);
-            let rows = new.map(|(batch, _)| batch.num_rows()).sum();
+            let rows = self.output.batches.iter().map(|(batch, _)| batch.num_rows()).sum();
             self.most_rows_at_once = self.most_rows_at_once.max(rows);
-            self.waiting_batches = self.output.batches.len();
+            self.emitted.extend(self.output.drain());
             if !self.output.take_pause() {
                 return;
             }
@@ -338,8 +337,7 @@ impl Harness {
 
     /// Takes the emitted batches.
     pub(crate) fn batches(&mut self) -> Vec<Batch> {
-        let batches: Vec<Batch> = self.output.drain().collect();
-        self.waiting_batches = 0;
+        let batches = std::mem::take(&mut self.emitted);
         for batch in &batches {
             assert_eq!(batch.schema(), self.node.output);
         }

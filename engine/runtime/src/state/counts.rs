@@ -2,6 +2,8 @@
 
 use std::ops::AddAssign;
 
+use rainstorm_core::time::TimestampMs;
+
 /// Cumulative row counts of a task or operator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -33,5 +35,25 @@ impl AddAssign for Counts {
         self.unmatched_retractions += other.unmatched_retractions;
         self.expired_retractions += other.expired_retractions;
         self.crowded_keys += other.crowded_keys;
+    }
+}
+
+/// The late rows and the next window of an operator, a task or a job.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EventTimeStatus {
+    /// Rows dropped as late. Unlike [`Counts::late_rows`], a task's number includes all earlier runs.
+    pub late_rows: u64,
+    /// Rows that count in some of their windows, and came too late for the others.
+    pub partly_late_rows: u64,
+    /// The end of the first window that has rows and has not fired.
+    pub next_window_end: Option<TimestampMs>,
+}
+
+impl AddAssign for EventTimeStatus {
+    fn add_assign(&mut self, other: Self) {
+        self.late_rows += other.late_rows;
+        self.partly_late_rows += other.partly_late_rows;
+        self.next_window_end = self.next_window_end.into_iter().chain(other.next_window_end).min();
     }
 }

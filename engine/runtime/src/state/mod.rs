@@ -28,6 +28,10 @@ pub(crate) use checkpoint::writer::PIECE_BYTES;
 pub use checkpoint::writer::StateWriter;
 pub use checkpoint::{StateKind, StateTable, TaskSnapshot, file};
 pub use counts::Counts;
+#[doc(hidden)]
+pub use counts::EventTimeStatus;
 pub use spill::delta::SpilledDelta;
 pub use spill::layout::SpillLayout;
 pub use spill::spool::StateSpool;
+#[doc(hidden)]
+pub use table::task_lists::TaskList;

@@ -51,8 +51,8 @@ impl Case {
             |_| change + random.between(-reach, reach) * 5 * MINUTE_MS + random.between(-1, 1);
         let mut times: Vec<i64> = (0..23).map(time).collect();
         times.sort_unstable();
-        // The last row closes every other window before the input ends.
-        times.push(change + 30 * 1440 * MINUTE_MS);
+        // The last rows close every other window before the input ends. Fewer would be strays.
+        times.extend([change + 30 * 1440 * MINUTE_MS; 10]);
         Self { zone, cut, times }
     }
 
@@ -114,7 +114,7 @@ fn check(seed: u64) {
     let restored = run_restored([(first, AMPLE_BYTES), (second, 1)], 1 + random.below(7) as u64);
     for emitted in [whole, restored] {
         let Emitted { mut before_end, at_end } = emitted.expect(&context);
-        let closed = &case.times[..case.times.len() - 1];
+        let closed = &case.times[..case.times.len() - 10];
         assert_eq!(counts(&before_end, &context), case.expected(closed), "{context}");
         before_end.extend(at_end);
         assert_eq!(counts(&before_end, &context), case.expected(&case.times), "{context}");

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use datafusion::physical_expr::expressions::Column;
 use rainstorm_core::OperatorId;
 use rainstorm_core::graph::{
-    ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkRequest,
-    SinkTarget, Term, canonical_type, hash_of, lineages, structural_ids,
+    ChangelogMode, ExtensionSpec, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec,
+    SinkRequest, SinkTarget, Term, canonical_type, hash_of, lineages, structural_ids,
 };
 use rainstorm_core::wording::expression_sql;
 use rainstorm_runtime::migration::release_0_1_0;
@@ -227,6 +227,9 @@ fn stored_columns(operator: &OperatorNode, ports: &[Vec<Lineage>]) -> Vec<Stored
     let columns: Vec<(usize, usize)> = match &operator.spec {
         OperatorSpec::GroupAggregate(spec) => keys(&spec.keys),
         OperatorSpec::WindowAggregate(spec) => keys(&spec.keys),
+        other if let Some(ExtensionSpec::UpdatingWindowAggregate(spec)) = other.extension() => {
+            keys(&spec.aggregate.keys)
+        }
         OperatorSpec::RunningAggregate(spec) if spec.order_by.is_empty() => keys(&spec.keys),
         OperatorSpec::Materialize(spec) if spec.input == ChangelogMode::AppendOnly => Vec::new(),
         OperatorSpec::Limit(_) => Vec::new(),

@@ -387,6 +387,10 @@ impl SourceReader for KafkaReader {
         self.partitions[split].has_vanished && self.log_end(split) == LogEnd::Deleted
     }
 
+    fn confirmations(&self) -> Option<u64> {
+        Some(self.consumer.as_ref().map_or(0, Consumer::confirmations))
+    }
+
     fn obstacle(&self) -> Option<String> {
         self.consumer.as_ref()?.obstacle()
     }

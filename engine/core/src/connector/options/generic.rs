@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use super::watermark::{
-    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
-    WatermarkOptions,
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_ADVANCE,
+    IDLE_TIMEOUT, WatermarkOptions,
 };
 use crate::connector::details::{DEAD_LETTER_TABLE, ON_ERROR};
 use crate::option::{OptionResult, OptionSpec, OptionType, Options};
@@ -38,6 +38,7 @@ pub const SOURCE_OPTIONS: &[OptionSpec] = &[
     DEAD_LETTER_TABLE,
     SCAN_PARALLELISM,
     IDLE_TIMEOUT,
+    IDLE_ADVANCE,
     ALIGNMENT_GROUP,
     ALIGNMENT_MAX_DRIFT,
     ALIGNMENT_UPDATE_INTERVAL,

@@ -13,6 +13,14 @@ pub const IDLE_TIMEOUT: OptionSpec = OptionSpec::new(
      the setting `table.exec.source.idle-timeout`, and 0 means never.",
 );
 
+/// The option that lets the clock advance the watermark of a quiet source.
+pub(super) const IDLE_ADVANCE: OptionSpec = OptionSpec::new(
+    "scan.watermark.idle-advance",
+    OptionType::Duration,
+    "Once the table has been connected, caught up and without rows for this long, its watermark advances by \
+     the time that passes. It is also the default idle timeout, and 0 means never.",
+);
+
 /// The option that names the sources whose watermarks are aligned.
 pub const ALIGNMENT_GROUP: OptionSpec = OptionSpec::new(
     "scan.watermark.alignment.group",
@@ -46,6 +54,7 @@ pub const EMIT_STRATEGY: OptionSpec = OptionSpec::new(
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatermarkOptions {
     idle_timeout: Option<Duration>,
+    pub idle_advance: Option<Duration>,
     pub alignment: Option<AlignmentOptions>,
 }
 
@@ -68,13 +77,14 @@ impl WatermarkOptions {
         let is_aligned = alignment.iter().any(|it| options.is_set(it));
         Ok(Self {
             idle_timeout: options.duration(&IDLE_TIMEOUT)?,
+            idle_advance: options.duration(&IDLE_ADVANCE)?.filter(|delay| !delay.is_zero()),
             alignment: is_aligned.then(|| AlignmentOptions::of(&options)).transpose()?,
         })
     }
 
     /// Returns the table's idle timeout, given the job's `setting`.
     pub fn idle_timeout(&self, setting: Option<Duration>) -> Option<Duration> {
-        self.idle_timeout.or(setting).filter(|timeout| !timeout.is_zero())
+        self.idle_timeout.or(self.idle_advance).or(setting).filter(|timeout| !timeout.is_zero())
     }
 }
 
@@ -91,6 +101,9 @@ impl AlignmentOptions {
         Ok(Self { group, max_drift, update_interval })
     }
 }
+
+/// The prefix of the keys of these options.
+pub const WATERMARK_OPTION_PREFIX: &str = "scan.watermark.";
 
 #[cfg(test)]
 mod tests {

@@ -44,6 +44,7 @@ impl OperatorSpec {
             Self::MatchRecognize(_) => ("the MATCH_RECOGNIZE", "definition"),
             Self::ChangelogComplete(_) => ("the rows of a database table", "columns"),
             Self::Sort(_) | Self::TemporalSort(_) => ("the ORDER BY", "sort order or LIMIT"),
+            other if other.updates_windows() => ("the window", "definition or EMIT clause"),
             _ => ("the updated rows", "key or non-deterministic functions"),
         };
         let parts = vec![(part, with_sql_types(&self.explain(inputs)))];

@@ -160,7 +160,7 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
         OperatorSpec::LookupJoin(_) | OperatorSpec::TemporalJoin(_) => {
             ports.iter().take(1).flatten().any(|it| it.retracts)
         }
-        _ => false,
+        other => other.updates_windows(),
     }
 }
 

@@ -64,9 +64,13 @@ pub use self::window::changelog_session::ChangelogSessionSpec;
 pub use self::window::final_window_aggregate::FinalWindowAggregateSpec;
 pub use self::window::local_window_aggregate::LocalWindowAggregateSpec;
 pub use self::window::session_assign::SessionAssignSpec;
+#[doc(hidden)]
+pub use self::window::updating::{
+    UpdatingSessionAssignSpec, UpdatingWindowAggregateSpec, WindowUpdates,
+};
 pub use self::window::window_aggregate::WindowAggregateSpec;
 use super::fields::{Fields, Reader, Value, unknown};
-use super::{ChangelogMode, Facts, OperatorNode, RequiredDistribution, WindowSpec};
+use super::{ChangelogMode, Emit, Facts, OperatorNode, RequiredDistribution, WindowSpec};
 use crate::Result;
 
 /// The plan-time description of an operator: its properties, validation, EXPLAIN text and identity.
@@ -127,7 +131,53 @@ impl OperatorSpec {
             | Self::TopN(_)
             | Self::WindowAggregate(_)
             | Self::WindowJoin(_) => has_keys,
-            _ => false,
+            Self::RunningAggregate(spec) => has_keys && !spec.order_by.is_empty(),
+            other => has_keys && other.updates_windows(),
+        }
+    }
+
+    /// Returns whether the operator emits changes of its windows until they close.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn updates_windows(&self) -> bool {
+        match self {
+            Self::TopN(spec) => spec.window.is_some() && spec.emit == Emit::Changes,
+            other => matches!(
+                other.extension(),
+                Some(
+                    ExtensionSpec::UpdatingWindowAggregate(_)
+                        | ExtensionSpec::UpdatingSessionAssign(_)
+                )
+            ),
+        }
+    }
+
+    /// Returns whether the operator holds rows or results by event-time window.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fires_windows(&self) -> bool {
+        let has_windows = match self {
+            Self::WindowAggregate(_)
+            | Self::FinalWindowAggregate(_)
+            | Self::SessionAssign(_)
+            | Self::WindowJoin(_) => true,
+            Self::TopN(spec) => spec.window.is_some(),
+            other => other.updates_windows(),
+        };
+        has_windows && !self.facts().follows_clock
+    }
+
+    /// Returns whether the operator can drop rows because they are late.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn drops_late_rows(&self) -> bool {
+        match self {
+            Self::ChangelogJoin(spec) => spec.horizon.is_some(),
+            Self::RunningAggregate(spec) => !spec.order_by.is_empty(),
+            Self::TemporalJoin(spec) => spec.left_time.is_some(),
+            Self::MatchRecognize(spec) => spec.time == PatternTime::Event,
+            Self::TemporalSort(_) | Self::ChangelogSession(_) | Self::IntervalJoin(_) => true,
+            other => other.fires_windows(),
         }
     }
 }
@@ -269,5 +319,9 @@ operators! {
     extensions {
         /// Drops rows that cannot have the maximum or the minimum of their window.
         ExtremeFilter(ExtremeFilterSpec),
+        /// Aggregates per window and key, and emits changes until the window closes.
+        UpdatingWindowAggregate(UpdatingWindowAggregateSpec),
+        /// Like `SessionAssign`, but emits changes until the session closes.
+        UpdatingSessionAssign(UpdatingSessionAssignSpec),
     }
 }

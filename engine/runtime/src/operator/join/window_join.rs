@@ -19,9 +19,10 @@ use super::probe::pairs::Pairs;
 use super::probe::shape::{JoinShape, Marked};
 use super::store::checkpoint::{self, SideWriter};
 use super::store::table::RowTable;
+use crate::operator::output::SMALL_BATCH_BYTES;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 
 /// Joins rows with the same window and equal keys. A window's rows are buffered until the watermark
 /// reaches its end - 1 ms, then joined, emitted and dropped. Rows that arrive after that are late.
@@ -152,7 +153,7 @@ impl WindowJoin {
             ends: [left_end, right_end],
             unit,
             windows: BTreeMap::new(),
-            watermarks: KeyGroupWatermarks::new(
+            watermarks: KeyGroupWatermarks::of_windows(
                 context.key_groups.clone(),
                 context.key_group_count,
             ),
@@ -174,12 +175,16 @@ impl WindowJoin {
         out: &mut Output,
     ) -> Result<(RecordBatch, u64)> {
         let (all, column) = (self.watermarks.minimum(), self.ends[side]);
-        if self.watermarks.is_uniform() {
+        if self.watermarks.is_uniform() && !self.watermarks.is_reset() {
             return without_late(rows, column, |_, end| self.is_over(end, all), out);
         }
         let hashes = hash_keys(rows, &self.group_keys[side])?;
-        let passed = |row: usize| self.watermarks.for_hash(hashes[row]);
-        without_late(rows, column, |row, end| self.is_over(end, passed(row)), out)
+        let is_late = |row: usize, end: i64| {
+            let time = end.div_euclid(self.unit.of_ms(1)) - 1;
+            self.is_over(end, self.watermarks.for_hash(hashes[row]))
+                || self.watermarks.bars(time, time)
+        };
+        without_late(rows, column, is_late, out)
     }
 
     fn add(&mut self, side: usize, rows: &RecordBatch) -> Result<()> {
@@ -252,7 +257,8 @@ impl Operator for WindowJoin {
             .is_some_and(|end| self.is_over(*end, self.watermarks.minimum()))
             && let Some(mut window) = self.windows.first_entry()
         {
-            self.held_bytes -= bytes_of(window.get());
+            let bytes = bytes_of(window.get());
+            self.held_bytes -= bytes;
             let is_done = match &mut self.counts {
                 Some(counts) => {
                     self.firing.emit_next_by_counting(&self.shape, counts, window.get(), out)?
@@ -260,16 +266,24 @@ impl Operator for WindowJoin {
                 None => self.firing.emit_next(&self.shape, window.get_mut(), out)?,
             };
             if is_done {
-                window.remove();
+                let time = window.remove_entry().0.div_euclid(self.unit.of_ms(1)) - 1;
+                self.watermarks.note_fired(time, time);
             } else {
                 self.held_bytes += bytes_of(window.get());
             }
-            if !is_done || !out.is_empty() {
+            // A large window lets the task yield even if it has no match.
+            if out.is_full() || !is_done && bytes > SMALL_BATCH_BYTES {
                 out.pause();
                 break;
             }
         }
-        Ok(())
+        out.coalesce()
+    }
+
+    fn event_time(&self) -> EventTimeStatus {
+        let next_window_end =
+            self.windows.keys().next().map(|end| end.div_euclid(self.unit.of_ms(1)));
+        EventTimeStatus { late_rows: self.late_rows, partly_late_rows: 0, next_window_end }
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -483,10 +497,13 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_pauses_between_windows_without_matches() {
+    fn small_windows_are_emitted_together_with_pauses_in_between() {
         let mut test = join(spec(JoinType::Left, vec![(0, 0)]));
-        test.rows_at(0, "+ 1 5 0 10\n + 1 5 10 20\n + 1 5 20 30");
-        test.watermark(29);
-        assert_eq!((test.most_rows_at_once(), test.lines().len()), (1, 3));
+        let rows: Vec<_> = (0..3000).map(|start| format!("+ 1 5 {start} {}", start + 1)).collect();
+        test.rows_at(0, &rows.join("\n"));
+        test.watermark(3000);
+        let sizes: Vec<_> = test.batches().iter().map(Batch::num_rows).collect();
+        assert_eq!((sizes.len(), sizes.iter().sum::<usize>()), (3, 3000));
+        assert!(test.most_rows_at_once() < 1500);
     }
 }

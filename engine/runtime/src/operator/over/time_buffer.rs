@@ -15,6 +15,7 @@ use rainstorm_core::{Error, Result};
 
 use crate::operator::late_rows::LateRowFilter;
 use crate::operator::{OperatorContext, Output};
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 
@@ -136,6 +137,7 @@ impl TimeBuffer {
 
     pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
         let (deleted, unsaved) = self.slots.take();
+        let unsaved = if writer.wants_all() { 0 } else { unsaved };
         writer.tombstones(NAME, VERSION, &deleted)?;
         for Run { rows, first_slot, .. } in self.runs.iter().filter(|run| run.first_slot >= unsaved)
         {
@@ -150,6 +152,12 @@ impl TimeBuffer {
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         state.keyed(NAME, VERSION)?.iter().try_for_each(|rows| self.hold(rows))?;
         self.late_filter.watermarks.restore(state)
+    }
+
+    /// Returns the layout for spilling. A row is due once the watermark is past it.
+    pub(crate) fn layout(&self) -> TableLayout {
+        TableLayout::new(NAME, VERSION, self.late_filter.keys.iter().copied())
+            .due_after(self.late_filter.time, 1)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

@@ -54,6 +54,7 @@ impl Spilling {
         let mut writer = StateWriter::evicting(self.run_writer(passed));
         self.resident.snapshot(&mut writer)?;
         self.counts += self.resident.counts();
+        self.event_time += self.resident.event_time();
         self.resident = build(&self.node, &self.context)?;
         let (carried, runs) = writer.finish_eviction()?;
         let decoded_bytes = self.add_runs(runs);

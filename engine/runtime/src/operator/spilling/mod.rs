@@ -16,7 +16,7 @@ use rainstorm_core::time::{TimestampMs, Watermark};
 use self::drain::{Drain, Event};
 use super::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::state::spill::store::SpilledState;
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 
 /// The memory that a queued row takes beyond its columns: its position, and its part of a plan.
 const QUEUED_ROW_BYTES: usize = 32;
@@ -58,6 +58,7 @@ pub(crate) struct Spilling {
     has_stale_slots: bool,
     /// The counts of the evicted operators.
     counts: Counts,
+    event_time: EventTimeStatus,
 }
 
 /// The part of an operator's input that is neither rows nor state.
@@ -106,6 +107,7 @@ impl Spilling {
             saved_tables: BTreeSet::new(),
             has_stale_slots: false,
             counts: Counts::default(),
+            event_time: EventTimeStatus::default(),
         }
     }
 
@@ -265,5 +267,11 @@ impl Operator for Spilling {
         let mut counts = self.counts;
         counts += self.resident.counts();
         counts
+    }
+
+    fn event_time(&self) -> EventTimeStatus {
+        let mut status = EventTimeStatus { next_window_end: None, ..self.event_time };
+        status += self.resident.event_time();
+        status
     }
 }

@@ -12,7 +12,7 @@ use rainstorm_core::graph::ReplaceWatermarkSpec;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
-use crate::operator::{Operator, Output, batch_watermark};
+use crate::operator::{Operator, Output, StrayGuard, batch_watermark};
 use crate::state::{StateReader, StateWriter};
 
 /// Forwards rows unchanged, and replaces every watermark but the final one.
@@ -21,11 +21,12 @@ use crate::state::{StateReader, StateWriter};
 pub(crate) struct ReplaceWatermark {
     spec: ReplaceWatermarkSpec,
     of_rows: TimestampMs,
+    strays: StrayGuard,
 }
 
 impl ReplaceWatermark {
     pub(crate) fn new(spec: &ReplaceWatermarkSpec) -> Self {
-        Self { spec: spec.clone(), of_rows: TimestampMs::MIN }
+        Self { spec: spec.clone(), of_rows: TimestampMs::MIN, strays: StrayGuard::default() }
     }
 }
 
@@ -42,11 +43,13 @@ impl Operator for ReplaceWatermark {
         &mut self,
         _port: usize,
         batch: Batch,
-        _now: TimestampMs,
+        now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
         if let ReplaceWatermarkSpec::FromRows { expr } = &self.spec {
-            self.of_rows = self.of_rows.max(batch_watermark(expr, batch.rows())?);
+            self.of_rows =
+                self.of_rows.max(self.strays.watermark(expr, batch.rows(), self.of_rows, now)?);
+            out.notes.merge(self.strays.take_notes());
         }
         out.push(batch)
     }

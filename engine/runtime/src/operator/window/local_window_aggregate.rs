@@ -169,7 +169,7 @@ impl Operator for LocalWindowAggregate {
                 break;
             }
         }
-        Ok(())
+        out.coalesce()
     }
 
     fn snapshot(&mut self, _writer: &mut StateWriter) -> Result<()> {

@@ -41,6 +41,8 @@ pub(crate) struct SessionKeys {
     due: Timers,
     /// The latest session end of any forgotten key, by key group.
     forgotten: BTreeMap<u16, TimestampMs>,
+    /// Later ends are ignored. They are left from before a reset of the watermark.
+    pub(crate) valid_until: TimestampMs,
     key_group_count: u16,
 }
 
@@ -48,7 +50,16 @@ impl SessionKeys {
     pub(crate) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
         let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
         let (latest, fired, due, forgotten) = Default::default();
-        Ok(Self { table, gap_ms, latest, fired, due, forgotten, key_group_count })
+        Ok(Self {
+            table,
+            gap_ms,
+            latest,
+            fired,
+            due,
+            forgotten,
+            valid_until: TimestampMs::MAX,
+            key_group_count,
+        })
     }
 
     /// Returns the ids of the keys of rows.
@@ -70,10 +81,19 @@ impl SessionKeys {
     pub(crate) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
         if self.is_unused(id)
             && let Some(end) = self.forgotten.get(&key_group(hash, self.key_group_count))
+            && *end <= self.valid_until
         {
             self.fire(id, *end);
         }
-        self.fired[id as usize] >= Some(time)
+        self.last_end(id) >= Some(time)
+    }
+
+    fn last_end(&self, id: u32) -> Option<TimestampMs> {
+        self.fired[id as usize].filter(|end| *end <= self.valid_until)
+    }
+
+    pub(crate) fn hash(&self, id: u32) -> u64 {
+        self.table.hash(id)
     }
 
     fn is_unused(&self, id: u32) -> bool {
@@ -82,7 +102,7 @@ impl SessionKeys {
 
     /// Records that a session has fired.
     pub(crate) fn fire(&mut self, id: u32, end: TimestampMs) {
-        self.fired[id as usize] = self.fired[id as usize].max(Some(end));
+        self.fired[id as usize] = self.last_end(id).max(Some(end));
         self.table.mark(&[id]);
         self.due.set(end.saturating_add(self.gap_ms), id);
     }
@@ -104,9 +124,11 @@ impl SessionKeys {
             if self.latest[id as usize] == NONE
                 && let Some(end) = self.fired[id as usize].take_if(is_old)
             {
-                let group = self.table.key_groups(&[id], self.key_group_count)[0];
+                let group = key_group(self.table.hash(id), self.key_group_count);
                 let latest = self.forgotten.entry(group).or_insert(end);
-                *latest = end.max(*latest);
+                if end > *latest || *latest > self.valid_until {
+                    *latest = end;
+                }
                 self.table.free(id);
             }
         }
@@ -141,11 +163,11 @@ impl SessionKeys {
     }
 
     /// Returns the layout of the session ends, for this number of key columns.
-    pub(crate) fn layout(&self, keys: usize) -> TableLayout {
-        let gap_ms = self.gap_ms;
+    pub(crate) fn layout(&self, keys: usize, lateness_ms: i64) -> TableLayout {
+        let delay_ms = self.gap_ms.saturating_add(lateness_ms);
         self.table.layout(1..=keys).due_by(move |rows, _| {
             let ends = int64_column(rows, 0)?;
-            Ok(ends.values().iter().map(|end| Some(end.saturating_add(gap_ms))).collect())
+            Ok(ends.values().iter().map(|end| Some(end.saturating_add(delay_ms))).collect())
         })
     }
 
@@ -155,7 +177,8 @@ impl SessionKeys {
             let groups = groups.values().iter().map(|group| *group as u16);
             for (group, end) in groups.zip(ends.values()) {
                 let latest = self.forgotten.entry(group).or_insert(*end);
-                *latest = (*end).max(*latest);
+                let rank = |end: &TimestampMs| (*end <= self.valid_until, *end);
+                *latest = std::cmp::max_by_key(*end, *latest, rank);
             }
         }
         for (_, rows) in self.table.saved(state)? {

@@ -23,6 +23,11 @@ impl Timers {
         self.ids.keys().next().copied()
     }
 
+    /// Returns the ids, earliest first.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = u32> {
+        self.ids.values().flatten().copied()
+    }
+
     /// Removes and returns the ids that are due by `now`, earliest first.
     pub(crate) fn take_due(&mut self, now: TimestampMs) -> Vec<u32> {
         let due: Vec<u32> =

@@ -109,6 +109,11 @@ impl KeyedTable {
         ids.iter().map(group).collect()
     }
 
+    /// Returns the hash of a key; 0 if there are no key columns.
+    pub(crate) fn hash(&self, id: u32) -> u64 {
+        if self.keys.has_keys() { self.keys.hash(id) } else { 0 }
+    }
+
     /// Marks keys as changed.
     #[inline]
     pub(crate) fn mark(&mut self, ids: &[u32]) {

@@ -10,6 +10,8 @@ use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 
 use super::columns::{int64_column, unnamed_batch};
+use super::fired::FiredTimes;
+use super::task_lists::TaskList;
 use crate::state::{StateReader, StateWriter};
 
 const NAME: &str = "passed";
@@ -24,7 +26,7 @@ const VERSION: u16 = 2;
 /// therefore accepted or dropped as without the failure.
 ///
 /// State: the list `passed`, version 2. Columns: the watermark, then the start and end of a range
-/// of key groups.
+/// of key groups. An operator with windows also has [`FiredTimes`].
 #[derive(Debug)]
 pub(crate) struct KeyGroupWatermarks {
     all: TimestampMs,
@@ -32,12 +34,50 @@ pub(crate) struct KeyGroupWatermarks {
     ahead: BTreeMap<u16, TimestampMs>,
     own: Range<u16>,
     key_group_count: u16,
+    /// Present if the watermark can be reset.
+    fired: Option<FiredTimes>,
 }
 
 impl KeyGroupWatermarks {
     /// Starts with the minimum watermark for `key_groups`.
     pub(crate) fn new(key_groups: Range<u16>, key_group_count: u16) -> Self {
-        Self { all: TimestampMs::MIN, ahead: BTreeMap::new(), own: key_groups, key_group_count }
+        Self {
+            all: TimestampMs::MIN,
+            ahead: BTreeMap::new(),
+            own: key_groups,
+            key_group_count,
+            fired: None,
+        }
+    }
+
+    /// Like [`new`](Self::new), for an operator that [notes](Self::note_fired) its fired windows.
+    pub(crate) fn of_windows(key_groups: Range<u16>, key_group_count: u16) -> Self {
+        Self { fired: Some(FiredTimes::default()), ..Self::new(key_groups, key_group_count) }
+    }
+
+    /// Records that a window has fired whose times range from `first` to `last`.
+    #[inline]
+    pub(crate) fn note_fired(&mut self, first: TimestampMs, last: TimestampMs) {
+        if let Some(fired) = &mut self.fired {
+            fired.add(first, last);
+        }
+    }
+
+    /// Returns whether a window between these times may have fired before the watermark was reset.
+    #[inline]
+    pub(crate) fn bars(&self, first: TimestampMs, last: TimestampMs) -> bool {
+        self.fired.as_ref().is_some_and(|fired| fired.bars(first, last))
+    }
+
+    /// Returns whether the watermark has yet to pass a window that fired before a reset.
+    pub(crate) fn is_reset(&self) -> bool {
+        self.fired.as_ref().is_some_and(FiredTimes::bars_any)
+    }
+
+    /// Returns whether a time is closed for the key group of `hash`.
+    #[inline]
+    pub(crate) fn has_closed(&self, time: TimestampMs, hash: u64) -> bool {
+        time <= self.for_hash(hash) || self.bars(time, time)
     }
 
     /// Returns the minimum over all key groups.
@@ -68,6 +108,9 @@ impl KeyGroupWatermarks {
     pub(crate) fn advance(&mut self, to: TimestampMs) {
         self.all = self.all.max(to);
         self.ahead.retain(|_, passed| *passed > self.all);
+        if let Some(fired) = &mut self.fired {
+            fired.advance(self.all);
+        }
     }
 
     /// Writes the watermarks of the subtask's key groups.
@@ -88,7 +131,8 @@ impl KeyGroupWatermarks {
             column(|(range, _)| i64::from(range.start)),
             column(|(range, _)| i64::from(range.end)),
         ];
-        writer.list(NAME, VERSION, unnamed_batch(columns, ranges.len())?)
+        writer.list(NAME, VERSION, unnamed_batch(columns, ranges.len())?)?;
+        self.fired.as_ref().map_or(Ok(()), |fired| fired.write(writer))
     }
 
     /// Raises the watermarks of the key groups that the subtask now owns to those that were saved.
@@ -107,8 +151,13 @@ impl KeyGroupWatermarks {
                 }
             }
         }
-        if by_group.is_empty() {
-            return Ok(());
+        let Some(highest) = by_group.values().max() else { return Ok(()) };
+        if let Some(fired) = &mut self.fired {
+            fired.restore(state, *highest)?;
+            if let Some(now) = TaskList::WatermarkReset.sum(state, 0)? {
+                fired.reset(now);
+                return Ok(());
+            }
         }
         for (group, passed) in &mut by_group {
             *passed = self.ahead.get(group).copied().unwrap_or(self.all).max(*passed);

@@ -1,6 +1,7 @@
 //! The operator chain of a task: operators that run in sequence without queues between them.
 
 mod answers;
+mod event_time;
 mod letters;
 mod link;
 pub(super) mod policy;
@@ -22,9 +23,10 @@ use arrow::array::RecordBatch;
 
 use crate::migration::Upgrader;
 use crate::operator::failures::OnFailure;
-use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
+use crate::operator::{self, Operator, OperatorContext, Output, SessionAggregate, Spilling};
 use crate::state::{
-    Counts, StateReader, StateSpool, StateTable, StateWriter, Takeover, TaskSnapshot,
+    Counts, EventTimeStatus, StateReader, StateSpool, StateTable, StateWriter, Takeover,
+    TaskSnapshot,
 };
 
 /// A chain of operators; only the first may have several input ports.
@@ -128,6 +130,8 @@ struct Link {
     /// The watermark of the output.
     watermark: Watermark,
     meter: Arc<Meter>,
+    /// The late rows of earlier runs.
+    restored_late: EventTimeStatus,
 }
 
 impl Chain {
@@ -155,7 +159,8 @@ impl Chain {
     ) -> Result<Self> {
         let (mut links, mut heirs) = (Vec::with_capacity(nodes.len()), Vec::new());
         for (index, node) in nodes.iter().enumerate() {
-            let mut operator = first.take().map_or_else(|| operator::build(node, context), Ok)?;
+            let special = first.take().or(SessionAggregate::of_last(&nodes[..=index], context)?);
+            let mut operator = special.map_or_else(|| operator::build(node, context), Ok)?;
             let layout = operator.spill_layout().filter(|_| memory.spill_disk().is_some());
             let spills = layout.is_some();
             if let Some(layout) = layout {
@@ -165,6 +170,7 @@ impl Chain {
                 operator.expect_unmatched();
             }
             let (tables, spool) = (state.remove(&node.id), spool.filter(|it| it.has(node.id)));
+            let restored_late = event_time::restored(tables.as_deref(), context)?;
             if tables.is_some() || spool.is_some() {
                 let mut state =
                     StateReader::new(tables.unwrap_or_default(), context.key_groups.clone())
@@ -199,6 +205,7 @@ impl Chain {
                 requests: VecDeque::new(),
                 watermark: Watermark::MIN,
                 meter: Arc::default(),
+                restored_late,
             });
         }
         Ok(Self {
@@ -221,7 +228,9 @@ impl Chain {
     /// Makes the aggregates and rankings among its `nodes` emit only at barriers, or when they spill.
     pub(crate) fn expect_barriers(&mut self, nodes: &[OperatorNode]) {
         for (link, node) in self.links.iter_mut().zip(nodes) {
-            if matches!(node.spec, OperatorSpec::GroupAggregate(_) | OperatorSpec::TopN(_)) {
+            if matches!(node.spec, OperatorSpec::GroupAggregate(_) | OperatorSpec::TopN(_))
+                || node.spec.updates_windows()
+            {
                 link.operator.expect_barriers();
                 link.awaits_barriers = true;
             }
@@ -431,7 +440,8 @@ impl Chain {
             let (spilled, spilled_bytes) = writer.take_spilled();
             snapshot.spilled.extend(spilled.into_iter().map(|delta| (link.id, delta)));
             snapshot.held_bytes += spilled_bytes;
-            let (tables, hold) = writer.finish();
+            let (mut tables, hold) = writer.finish();
+            tables.extend(link.late_rows_table()?);
             if !tables.is_empty() {
                 snapshot.operators.insert(link.id, tables);
                 snapshot.holds.extend(hold.map(Arc::new));

@@ -105,7 +105,7 @@ fn emits_retractions(spec: &OperatorSpec, has_retractions: bool) -> bool {
     match spec {
         OperatorSpec::GroupAggregate(spec) => changes(spec.emit),
         OperatorSpec::OverAggregate(spec) => changes(spec.emit),
-        OperatorSpec::TopN(spec) => changes(spec.emit) && spec.window.is_none(),
+        OperatorSpec::TopN(spec) => changes(spec.emit),
         OperatorSpec::ChangelogJoin(spec) => {
             use JoinType::{Inner, LeftSemi, RightSemi};
             has_retractions || !matches!(spec.join_type, Inner | LeftSemi | RightSemi)
@@ -115,7 +115,7 @@ fn emits_retractions(spec: &OperatorSpec, has_retractions: bool) -> bool {
         | OperatorSpec::ChangelogComplete(_)
         | OperatorSpec::ChangelogSession(_) => true,
         OperatorSpec::ChangelogEncode(_) | OperatorSpec::DropUpdateBefore(_) => false,
-        _ => has_retractions,
+        other => has_retractions || other.updates_windows(),
     }
 }
 

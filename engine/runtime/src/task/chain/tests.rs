@@ -103,6 +103,7 @@ impl Operator for Gathers {
 /// Creates a chain of two operators, `a` and `b`. The first delays the watermark by 10.
 fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
     let link = |name, late_by, timer| Link {
+        restored_late: crate::state::EventTimeStatus::default(),
         origin: OperatorId(0),
         id: OperatorId(0),
         name,

@@ -15,7 +15,7 @@ use rainstorm_core::sync::lock;
 
 use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::batch_query::{TableCounts, TableRows};
-use crate::state::Counts;
+use crate::state::{Counts, EventTimeStatus};
 
 /// The counters of one task. The task writes them, and any thread can read them.
 #[derive(Debug, Default)]
@@ -48,6 +48,8 @@ pub struct TaskMetrics {
     /// The last checkpoint at which its source had a backlog, or 0.
     last_with_backlog: AtomicU64,
     obstacle: Mutex<Option<String>>,
+    event_time: Mutex<EventTimeStatus>,
+    operator_notes: Mutex<InputNotes>,
 }
 
 impl TaskMetrics {
@@ -70,7 +72,24 @@ impl TaskMetrics {
     /// Returns the warnings about the input of the task's source.
     #[must_use]
     pub fn input_notes(&self) -> InputNotes {
-        self.batch_tables.notes()
+        let mut notes = self.batch_tables.notes();
+        notes.merge(lock(&self.operator_notes).clone());
+        notes
+    }
+
+    pub(super) fn add_notes(&self, notes: &InputNotes) {
+        lock(&self.operator_notes).merge(notes.clone());
+    }
+
+    /// Returns the late rows of the task's operators, and their next window.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn event_time(&self) -> EventTimeStatus {
+        *lock(&self.event_time)
+    }
+
+    pub(super) fn set_event_time(&self, status: EventTimeStatus) {
+        *lock(&self.event_time) = status;
     }
 
     /// Returns the splits that determine the watermark of the task's source.

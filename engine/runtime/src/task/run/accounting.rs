@@ -43,6 +43,8 @@ impl Running {
 
     pub(super) fn count(&self) {
         self.metrics.note(self.chain.counts());
+        self.metrics.set_event_time(self.chain.event_time());
+        self.chain.notes().for_each(|notes| self.metrics.add_notes(notes));
         if let TaskInput::Source(source) = &self.input {
             self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
         }

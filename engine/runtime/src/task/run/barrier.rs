@@ -105,6 +105,7 @@ impl Running {
         let mut snapshot = self.chain.snapshot(&self.memory)?;
         if let TaskInput::Source(source) = &mut self.input {
             snapshot.splits = source.pass(epoch);
+            source.save_hold(&mut snapshot)?;
         }
         Ok(snapshot)
     }

@@ -203,6 +203,7 @@ impl Running {
         chain.set_policies(policies.iter().copied());
         let follows_ticks = sources.has_ticks() && chain.follow_ticks(&stage.chain);
         let ticks = (follows_ticks || delta_join.is_some()).then(|| sources.triggers());
+        task.metrics.set_event_time(chain.event_time());
         task.metrics.chain.get_or_init(|| chain.meters());
         let input = open_input(&mut task, stage, &context, sources).await?;
         let dead_letters = DeadLetterOutput::open(&mut task, stage);

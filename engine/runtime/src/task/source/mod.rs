@@ -3,11 +3,13 @@
 pub(super) mod alignment;
 mod checkpointed_reader;
 mod enumerated;
+mod idle_advance;
 mod indexed;
 pub(super) mod local_sources;
 pub(super) mod pool;
 pub(super) mod prepare;
 mod progress;
+mod rules;
 mod shared_split;
 mod split;
 pub(super) mod task_source;
@@ -33,9 +35,10 @@ use self::alignment::{Member, UNCONSTRAINED};
 use self::indexed::Indexed;
 use self::pool::{SplitPool, Taken};
 use self::prepare::{Prepared, Preparer};
+use self::rules::WatermarkRules;
 use self::split::{OpenSplit, SplitIndex};
 use super::{TaskMetrics, TaskSplits};
-use crate::operator::batch_watermark;
+use crate::operator::StrayGuard;
 
 /// An event from a source.
 #[derive(Debug)]
@@ -74,6 +77,8 @@ pub(crate) struct SourceDriver {
     epoch: Epoch,
     preparer: Preparer,
     watermark: Option<WatermarkSpec>,
+    rules: WatermarkRules,
+    strays: StrayGuard,
     /// See [`ScanRequest`](rainstorm_core::graph::ScanRequest).
     feeds_lookups: bool,
     /// Whether it reads stored files, whose present end is known, unlike that of a pipe or generator.
@@ -165,6 +170,8 @@ impl SourceDriver {
             epoch: Epoch::default(),
             preparer,
             watermark: spec.watermark.clone(),
+            rules: WatermarkRules::default(),
+            strays: StrayGuard::default(),
             feeds_lookups: spec.request().feeds_lookups,
             idle_timeout,
             stays_open: None,
@@ -342,7 +349,8 @@ impl SourceDriver {
         let silent = self.idle_timeout.map(|_| silent).into_iter().flatten();
         let idle = silent.filter_map(|index| self.idle_at(index, now));
         let idle = idle.chain(self.without_until()).filter(|due| *due > now);
-        idle.chain(ready).min().unwrap_or(Instant::MAX)
+        let step = self.rules.idle_advance.as_ref().map(|_| now + idle_advance::STEP);
+        idle.chain(ready).chain(step).min().unwrap_or(Instant::MAX)
     }
 
     fn take(&mut self, index: Option<usize>, found: Found) -> Result<Option<SourceEvent>> {
@@ -429,6 +437,7 @@ impl SourceDriver {
         details: RowDetails,
     ) -> Result<SourceEvent> {
         self.said_idle = false;
+        self.rules.idle_advance.iter_mut().for_each(idle_advance::IdleAdvance::interrupt);
         let Prepared { batch, accepted_rows } =
             self.preparer.prepare(rows, details, self.clock.now_ms())?;
         let advance = |split: &mut OpenSplit| {
@@ -438,7 +447,16 @@ impl SourceDriver {
             if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
                 split.state.watermark = split.state.watermark.max(known);
             } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
-                let watermark = batch_watermark(&spec.expr, batch.rows())?;
+                let of_pool = self.pool.as_ref().and_then(|pool| pool.reached());
+                let reached =
+                    split.state.watermark.max(of_pool.map_or(TimestampMs::MIN, |(time, _)| time));
+                let watermark = self.strays.watermark(
+                    &spec.expr,
+                    batch.rows(),
+                    reached,
+                    self.clock.now_ms(),
+                )?;
+                self.metrics.batch_tables.note(&self.table, self.strays.take_notes());
                 let is_deferred = split.reader.as_ref().is_some_and(|it| it.joins_inputs());
                 split.advance(watermark, is_deferred);
                 match self.pool.as_ref().zip(split.piece_of) {

@@ -1,28 +1,77 @@
 //! The watermark, idleness and alignment of a [`SourceDriver`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use rainstorm_core::connector::named;
+use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::time::{Instant, TimestampMs, Watermark};
 
 use super::alignment::UNCONSTRAINED;
+use super::idle_advance::advance;
+use super::rules::WatermarkRules;
 use super::{SourceDriver, SourceEvent};
 use crate::task::SplitWatermark;
 
 impl SourceDriver {
+    /// Sets the rules of the watermark. Generators and pipes have no stored rows to wait for.
+    pub(super) fn with_rules(self, mut rules: WatermarkRules, spec: &SourceSpec) -> Self {
+        let is_table = named(&spec.connector)
+            .is_some_and(|connector| connector.reading().prefers_batch_mode());
+        let is_asked = spec.request().holds_watermark.is_some();
+        let has_stored_rows = self.reads_files
+            || self.source.bounded() && (is_asked || is_table && !self.source.waits());
+        rules.hold.take_if(|_| !has_stored_rows);
+        if let Some(pool) = &self.pool
+            && let Some(idle) = rules.idle_advance.take()
+        {
+            pool.advance_when_quiet(idle, &self.clock);
+        }
+        Self { rules, ..self }
+    }
+
+    /// Returns the watermark that the end of the stored rows releases. A view is served from the barrier
+    /// after these rows, and must have their windows then.
+    pub(super) fn news_before_barrier(&mut self) -> Option<SourceEvent> {
+        self.rules.hold.and_then(|_| self.idle_event())
+    }
+
+    /// Advances the subtask's own splits by the clock while all of them are waiting for rows.
+    fn advance_if_quiet(&mut self) {
+        let Some(mut clock) = self.rules.idle_advance.take() else { return };
+        let now = self.clock.instant();
+        let open: Vec<_> =
+            self.splits.index().by_watermark.iter().map(|(_, index)| *index).collect();
+        let is_quiet =
+            open.iter().all(|index| self.silent_until(*index, Duration::ZERO, now).is_some());
+        if let Some(ms) = clock.observe(is_quiet, now) {
+            for index in open {
+                self.splits.update(index, |split| advance(&mut split.state.watermark, ms));
+            }
+        }
+        self.rules.idle_advance = Some(clock);
+    }
+
     /// Returns the event, if any, caused by splits that have ended or become idle.
     pub(super) fn idle_event(&mut self) -> Option<SourceEvent> {
+        self.advance_if_quiet();
         let watermark = self.risen_watermark();
         let is_idle = self.is_all_idle(self.clock.instant());
-        let idle = is_idle && !std::mem::replace(&mut self.said_idle, is_idle);
+        // A watermark ends the idleness that receivers know of.
+        let idle =
+            is_idle && (!std::mem::replace(&mut self.said_idle, true) || watermark.is_some());
         (idle || watermark.is_some()).then_some(SourceEvent::NoRows { watermark, idle })
     }
 
     /// Returns whether it has yet to read files or lines that existed when it started. An aligned
     /// source has no backlog, because it may be paused until another source has new rows.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.reads_files
-            && self.member.is_none()
-            && self.pool.as_ref().map_or_else(|| !self.has_caught_up(), |pool| pool.has_backlog())
+        self.rules.hold.is_some()
+            || self.reads_files && self.member.is_none() && self.has_unread_stored_rows()
+    }
+
+    fn has_unread_stored_rows(&self) -> bool {
+        self.pool.as_ref().map_or_else(|| !self.has_caught_up(), |pool| pool.has_backlog())
     }
 
     fn has_caught_up(&self) -> bool {
@@ -39,9 +88,17 @@ impl SourceDriver {
             return watermark.inspect(|watermark| self.emitted_watermark = *watermark);
         }
         self.watermark.as_ref()?;
+        if self.rules.hold.is_some() && self.has_unread_stored_rows() {
+            return None;
+        }
+        self.rules.hold = None;
         let held = self.lowest_split();
         let (watermark, id) = match &held {
             Some((watermark, id)) => (*watermark, Some(id.clone())),
+            None if self.rules.idle_advance.is_some() => (
+                self.splits.index().by_watermark.last().map_or(TimestampMs::MIN, |(time, _)| *time),
+                None,
+            ),
             None => self
                 .pool
                 .as_ref()
@@ -96,18 +153,25 @@ impl SourceDriver {
     }
 
     pub(super) fn idle_at(&self, index: usize, now: Instant) -> Option<Instant> {
+        self.silent_until(index, self.idle_timeout?, now)
+    }
+
+    /// Returns when a split will have been silent for `timeout`, if it is known to be silent.
+    fn silent_until(&self, index: usize, timeout: Duration, now: Instant) -> Option<Instant> {
         let is_being_read = matches!(&self.reading, Some((reading, _)) if *reading == Some(index));
         // A split that is merely slow to read is not idle.
         let is_being_read = is_being_read && self.source.waits();
         let split = self.splits.get(index).filter(|split| !split.state.finished);
-        split?.idle_at(self.idle_timeout?, is_being_read, now)
+        split?.idle_at(timeout, is_being_read, now)
     }
 
     /// Reports the subtask's watermark to its alignment group, and updates the ceiling.
     pub(super) fn align(&mut self, now: Instant) {
         let watermark = self.member.is_some().then(|| self.aligned_watermark(now));
         if let Some((member, watermark)) = self.member.as_mut().zip(watermark) {
-            self.ceiling = member.report(watermark);
+            let ceiling = member.report(watermark);
+            // Pausing would keep it from ever releasing its watermark.
+            self.ceiling = if self.rules.hold.is_some() { UNCONSTRAINED } else { ceiling };
         }
     }
 

@@ -12,11 +12,13 @@ use rainstorm_core::{Epoch, Error, Result};
 use super::enumerated::{EnumeratedDriver, Subtask};
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
+use super::rules::WatermarkRules;
 use super::{SourceDriver, SourceEvent};
 use crate::batch_query::counting_source_of;
 use crate::operator::OperatorContext;
 use crate::operator::failures::can_fail;
 use crate::reject::DeadLetter;
+use crate::state::TaskSnapshot;
 use crate::task::chain::Chain;
 use crate::task::chain::policy::{could_skip, policy_of_source};
 use crate::task::{Task, TaskSplits};
@@ -61,6 +63,7 @@ impl TaskSource {
         if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {
             preparer.keep_dead_letters();
         }
+        let rules = WatermarkRules::of(task, spec, sources.is_view())?;
         let splits = std::mem::take(&mut task.splits);
         if let TaskSplits::Shared(pool, _) = &splits {
             pool.find_followed().await;
@@ -72,6 +75,7 @@ impl TaskSource {
         let Some(enumerator) = source.enumerator() else {
             let driver = SourceDriver::new(source, clock, splits, preparer, spec, idle_timeout)
                 .staying_open(stays_open)
+                .with_rules(rules, spec)
                 .aligned_as(sources.alignment().member(task.id))
                 .reporting_to(metrics);
             return Ok(Self::Simple(Box::new(driver)));
@@ -83,6 +87,7 @@ impl TaskSource {
         let subtask =
             Subtask { id, parallelism, spec, idle_timeout, stays_open, sources, clock, metrics };
         let mut driver = EnumeratedDriver::open(enumerator, splits, preparer, subtask).await?;
+        driver.rules = rules;
         if let Some(filter) = first_conditions(task.graph.stage(id.stage), spec) {
             driver.expect_filter(filter);
         }
@@ -116,7 +121,7 @@ impl TaskSource {
     /// Returns the watermark or idleness that must precede a barrier.
     pub(crate) fn news_before_barrier(&mut self) -> Option<SourceEvent> {
         match self {
-            Self::Simple(_) => None,
+            Self::Simple(driver) => driver.news_before_barrier(),
             Self::Enumerated(driver) => driver.news_before_barrier(),
         }
     }
@@ -139,6 +144,14 @@ impl TaskSource {
         match self {
             Self::Simple(driver) => driver.pass(epoch),
             Self::Enumerated(driver) => driver.pass(epoch),
+        }
+    }
+
+    /// Adds to a snapshot whether the watermark still waits for the stored rows.
+    pub(crate) fn save_hold(&self, snapshot: &mut TaskSnapshot) -> Result<()> {
+        match self {
+            Self::Simple(driver) => driver.rules.save(snapshot),
+            Self::Enumerated(driver) => driver.rules.save(snapshot),
         }
     }
 

@@ -14,6 +14,7 @@ use rainstorm_core::time::{Clock, Instant, SimulatedClock};
 use rainstorm_core::{OperatorId, StageId};
 
 use super::*;
+use crate::operator::batch_watermark::batch_watermark;
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
 use crate::task::{KnownSplits, LocalSources, TaskId};

@@ -128,6 +128,11 @@ impl Consumer {
         lock(&self.client.context().obstacle).clone()
     }
 
+    /// Returns how often the brokers have told the ends of the partitions.
+    pub(crate) fn confirmations(&self) -> u64 {
+        self.client.context().confirmations.load(std::sync::atomic::Ordering::Acquire)
+    }
+
     /// Returns the news if they have changed since the last call.
     pub(crate) fn news(&self) -> Option<News> {
         let context = self.client.context();

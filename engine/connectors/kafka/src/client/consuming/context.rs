@@ -4,7 +4,7 @@
 //! the id of a topic. They are read from librdkafka's sentences here, so its version is pinned.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -52,6 +52,8 @@ pub(super) struct Context {
     pub(super) fetch_wait: FetchWait,
     /// Why the brokers cannot be read now.
     pub(super) obstacle: Mutex<Option<String>>,
+    /// The number of probes that the brokers have answered.
+    pub(super) confirmations: AtomicU64,
     /// The text of the latest report about a partition. The poll that returns the report sets it,
     /// and only the task polls partitions.
     partition_report: Mutex<String>,
@@ -72,6 +74,7 @@ impl Context {
             wake: Arc::default(),
             fetch_wait: FetchWait::new(settings),
             obstacle: Mutex::default(),
+            confirmations: AtomicU64::new(0),
             partition_report: Mutex::default(),
             is_group_denied: AtomicBool::new(false),
             has_logged: AtomicBool::new(false),

@@ -143,6 +143,7 @@ impl<'a> Probe<'a> {
     fn succeed(&mut self, partition: &PartitionId) {
         let context = self.client.context();
         context.diagnostics.clear();
+        context.confirmations.fetch_add(1, std::sync::atomic::Ordering::Release);
         let held = self.held_since.iter().find(|(_, it)| it.1.elapsed() >= TRANSACTION_PATIENCE);
         *lock(&context.obstacle) = held.map(|(id, (offset, _))| {
             format!("{id}, offset {offset}: waiting for a producer's open transaction to end")

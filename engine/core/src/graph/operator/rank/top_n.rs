@@ -92,8 +92,11 @@ impl Spec for TopNSpec {
             Ranking::DenseRank => " by DENSE_RANK",
         };
         let after = if self.offset > 0 { format!(" after {}", self.offset) } else { String::new() };
-        let how =
-            self.window.map_or(self.emit.explain(self.input), |_| "; when its window is over");
+        let how = match (self.window, self.emit) {
+            (None, emit) => emit.explain(self.input),
+            (Some(_), Emit::Changes) => "; until its window closes",
+            (Some(_), _) => "; when its window is over",
+        };
         let numbered = if self.numbered { ", numbered" } else { "" };
         let count = self.last.saturating_sub(self.offset);
         let (keys, order) =

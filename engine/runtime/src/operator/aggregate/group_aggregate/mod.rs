@@ -49,6 +49,8 @@ const PIECES_MAX: usize = 32;
 /// group's [`Membership`].
 pub(crate) struct GroupAggregate {
     keys: Vec<usize>,
+    /// How many of the first keys determine the key group.
+    partition_keys: usize,
     input: ChangelogMode,
     weights: Option<PhysicalExprRef>,
     counts: Counts,
@@ -113,6 +115,7 @@ impl GroupAggregate {
         let has_distinct = spec.aggregates.iter().any(|call| call.distinct);
         let mut operator = Self {
             keys: spec.keys.clone(),
+            partition_keys: spec.keys.len(),
             input: spec.input,
             weights: spec.weights.clone(),
             counts: Counts::default(),
@@ -459,3 +462,4 @@ mod saved;
 mod status;
 #[cfg(test)]
 mod tests;
+pub(crate) mod windows;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{AsArray, BooleanArray, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use rainstorm_core::graph::Emit;
+use rainstorm_core::hash::key_group;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 
@@ -14,7 +15,7 @@ use crate::state::checkpoint::narrow::NarrowColumns;
 use crate::state::{SpillLayout, StateWriter};
 
 /// State columns before the keys: the row count, and whether a result was emitted.
-const GROUP_COLUMNS: usize = 2;
+pub(super) const GROUP_COLUMNS: usize = 2;
 
 impl GroupAggregate {
     /// Returns the layout for spilling. The end of the input needs the groups without a result.
@@ -34,13 +35,23 @@ impl GroupAggregate {
         let emitted = BooleanArray::from(emitted.collect::<Vec<_>>());
         let mut columns = NarrowColumns::default();
         columns.extend([Arc::new(pick(&self.groups.rows, ids)) as _, Arc::new(emitted) as _]);
-        columns.extend(self.table.keys(ids)?);
+        let keys = self.table.keys(ids)?;
+        let key_groups = self.key_groups(ids, &keys)?;
+        columns.extend(keys);
         for column in &mut self.columns {
             columns.extend(column.state(ids)?);
         }
         columns.extend(self.members.iter().flat_map(|members| members.state(ids)));
-        let key_groups = self.table.key_groups(ids, self.key_group_count);
+
         self.table.save(ids, columns.finish(ids.len())?, key_groups, writer)
+    }
+
+    fn key_groups(&self, ids: &[u32], keys: &[ArrayRef]) -> Result<Vec<u16>> {
+        if self.partition_keys == keys.len() {
+            return Ok(self.table.key_groups(ids, self.key_group_count));
+        }
+        let hashes = self.partition_hashes(ids.len(), keys)?;
+        Ok(hashes.into_iter().map(|hash| key_group(hash, self.key_group_count)).collect())
     }
 
     pub(super) fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {

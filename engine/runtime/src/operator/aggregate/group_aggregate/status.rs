@@ -44,6 +44,11 @@ impl GroupStatus {
         self.is_dirty[id as usize]
     }
 
+    /// Marks a group as dirty without listing it, so that no flush emits it yet.
+    pub(crate) fn withhold(&mut self, id: u32) {
+        self.is_dirty[id as usize] = true;
+    }
+
     /// Marks a group as flushed.
     pub(crate) fn settle(&mut self, id: u32, emitted: bool) {
         self.is_dirty[id as usize] = false;

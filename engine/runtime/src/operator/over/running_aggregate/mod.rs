@@ -21,7 +21,7 @@ use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::{int64_column, unnamed_batch, with_column};
 use crate::state::table::keyed_table::KeyedTable;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 
 const VERSION: u16 = 1;
 const NUMBER: &str = "number of the row";
@@ -259,6 +259,12 @@ impl Operator for RunningAggregate {
             self.table.restore_times(&ids, times.as_ref());
         }
         self.buffer.iter_mut().try_for_each(|buffer| buffer.restore(state))
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let tables =
+            vec![self.table.layout(1..=self.spec.keys.len()), self.buffer.as_ref()?.layout()];
+        SpillLayout::new(std::slice::from_ref(&self.spec.keys), tables)
     }
 
     fn memory_bytes(&self) -> usize {

@@ -18,7 +18,7 @@ use self::windows::OpenWindows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 
 /// The operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;
@@ -50,6 +50,8 @@ pub(crate) struct TopN {
     emits: bool,
     is_over: bool,
     windows: Option<OpenWindows>,
+    /// The groups of closed windows, which the current flush removes.
+    complete: Vec<u32>,
     /// The net increase in keys with several rows, if each key should have one.
     crowded: i64,
 }
@@ -73,7 +75,7 @@ impl TopN {
                 &order,
                 &node.inputs[0],
                 context.key_group_count,
-                context.state_ttl.filter(|_| emits),
+                context.state_ttl.filter(|_| emits && spec.window.is_none()),
             )?,
             drops_rest: spec.input == ChangelogMode::AppendOnly && !has_peers,
             spec: spec.clone(),
@@ -87,6 +89,7 @@ impl TopN {
             emits,
             is_over: false,
             windows: OpenWindows::new(spec, context)?,
+            complete: Vec::new(),
         })
     }
 
@@ -150,16 +153,18 @@ impl Operator for TopN {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (mut rows, weights) = batch.into_parts();
+        let batch = match &mut self.windows {
+            Some(windows) => windows.late_filter.admit_changes(&batch, out)?,
+            None => batch,
+        };
+        let (rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
             return Err(Error::Internal(
                 "TopN received a retraction on append-only input".to_owned(),
             ));
         }
-        if let Some(windows) = &mut self.windows {
-            rows = windows.late_filter.admit(&rows, out)?;
-        }
+
         let wanted = i64::try_from(self.spec.last).unwrap_or(i64::MAX);
         let ids = if self.drops_rest {
             self.groups.find_first(&rows, wanted, now)?
@@ -167,6 +172,7 @@ impl Operator for TopN {
             self.groups.find(&rows, now)?
         };
         self.is_dirty.grow(self.groups.bound(), || false);
+        let known = self.dirty.len();
         for (row, id) in ids.into_iter().enumerate() {
             if self.drops_rest && self.groups.is_beyond(id, row, wanted) {
                 continue;
@@ -183,16 +189,23 @@ impl Operator for TopN {
                 self.crowded += i64::from(self.groups.group(id).len() > 1) - i64::from(was_crowded);
             }
         }
+        if let Some(windows) = &mut self.windows {
+            let new: Vec<u32> = self.dirty[known..].iter().map(|(id, _)| *id).collect();
+            windows.schedule(&new, &self.groups)?;
+        }
         if self.emits && self.dirty.len() > self.dirty_max { self.flush(out) } else { Ok(()) }
     }
 
     /// Without windows, an emitted row can have any age, so only the final watermark is forwarded.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         if let Some(windows) = &mut self.windows {
-            let new: Vec<u32> = self.dirty.drain(..).map(|(id, _)| id).collect();
-            let complete = windows.advance(&new, &self.groups, watermark)?;
-            self.dirty.extend(complete.into_iter().map(|id| (id, 0)));
-            self.resume(out)?;
+            self.complete = windows.advance(watermark);
+            if !self.emits {
+                self.dirty = self.complete.iter().map(|id| (*id, 0)).collect();
+            }
+            if !self.complete.is_empty() {
+                self.resume(out)?;
+            }
             return Ok(watermark);
         }
         if watermark < Watermark::MAX {
@@ -233,11 +246,9 @@ impl Operator for TopN {
         }
         self.flushed = 0;
         self.before.clear();
-        let done = self.dirty.drain(..).map(|(id, _)| id);
-        if self.windows.is_some() {
-            self.groups.remove(done.collect());
-        } else {
-            self.groups.tidy(done);
+        self.groups.tidy(self.dirty.drain(..).map(|(id, _)| id));
+        if !self.complete.is_empty() {
+            self.groups.remove(std::mem::take(&mut self.complete));
         }
         Ok(())
     }
@@ -253,6 +264,9 @@ impl Operator for TopN {
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.windows.iter_mut().try_for_each(|it| it.late_filter.watermarks.restore(state))?;
         let restored = self.groups.restore(state)?;
+        self.windows
+            .iter_mut()
+            .try_for_each(|windows| windows.schedule(&restored, &self.groups))?;
         self.is_dirty.grow(self.groups.bound(), || false);
         if !self.emits {
             for id in restored {
@@ -283,6 +297,12 @@ impl Operator for TopN {
 
     fn expect_barriers(&mut self) {
         self.dirty_max = usize::MAX;
+    }
+
+    fn event_time(&self) -> EventTimeStatus {
+        let next_window_end =
+            self.windows.as_ref().filter(|_| !self.emits).and_then(OpenWindows::next_end);
+        EventTimeStatus { late_rows: self.counts().late_rows, partly_late_rows: 0, next_window_end }
     }
 
     fn counts(&self) -> Counts {

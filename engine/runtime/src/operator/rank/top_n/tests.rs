@@ -222,5 +222,9 @@ fn the_first_rows_of_a_window_come_once_when_it_is_over_and_cost_nothing_after()
     test.end(0);
     test.expect("+ 20 5");
     assert_eq!(test.operator().counts().late_rows, 1);
-    assert!(test.snapshot().iter().all(|table| table.name == "passed"));
+    assert!(
+        test.snapshot()
+            .iter()
+            .all(|table| ["passed", "fired times"].contains(&table.name.as_str()))
+    );
 }

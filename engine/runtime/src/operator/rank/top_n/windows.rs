@@ -2,13 +2,15 @@
 
 use rainstorm_core::batch::columns::milliseconds;
 use rainstorm_core::graph::TopNSpec;
-use rainstorm_core::time::Watermark;
+use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
 use crate::operator::OperatorContext;
 use crate::operator::late_rows::LateRowFilter;
+use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
 use crate::state::table::ordered_groups::OrderedGroups;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 
 /// The groups of open windows.
 pub(super) struct OpenWindows {
@@ -16,6 +18,8 @@ pub(super) struct OpenWindows {
     key: usize,
     over_after_ms: i64,
     open: Timers,
+    /// The time of each scheduled group. Ids are reused, so a timer is checked against it.
+    times: Pages<Option<TimestampMs>>,
     pub(super) late_filter: LateRowFilter,
 }
 
@@ -30,21 +34,42 @@ impl OpenWindows {
             key,
             over_after_ms,
             open: Timers::default(),
-            late_filter: LateRowFilter::new(&spec.keys, time, context),
+            times: Pages::default(),
+            late_filter: LateRowFilter {
+                watermarks: KeyGroupWatermarks::of_windows(
+                    context.key_groups.clone(),
+                    context.key_group_count,
+                ),
+                ..LateRowFilter::new(&spec.keys, time, context)
+            },
         }))
     }
 
-    /// Registers the `new` groups and advances the watermark. Returns the groups that are complete.
-    pub(super) fn advance(
-        &mut self,
-        new: &[u32],
-        groups: &OrderedGroups,
-        to: Watermark,
-    ) -> Result<Vec<u32>> {
-        for (id, time) in new.iter().zip(milliseconds(&groups.keys(new)?[self.key])?.values()) {
-            self.open.set(*time, *id);
+    /// Sets a timer for each of these groups that has none.
+    pub(super) fn schedule(&mut self, ids: &[u32], groups: &OrderedGroups) -> Result<()> {
+        self.times.grow(groups.bound(), || None);
+        for (id, time) in ids.iter().zip(milliseconds(&groups.keys(ids)?[self.key])?.values()) {
+            if self.times[*id as usize].replace(*time) != Some(*time) {
+                self.open.set(*time, *id);
+            }
         }
-        self.late_filter.watermarks.advance(to.0.saturating_sub(self.over_after_ms));
-        Ok(self.open.take_due(self.late_filter.watermarks.minimum()))
+        Ok(())
+    }
+
+    /// Advances the watermark, and returns the groups that are complete.
+    pub(super) fn advance(&mut self, to: Watermark) -> Vec<u32> {
+        let watermarks = &mut self.late_filter.watermarks;
+        watermarks.advance(to.0.saturating_sub(self.over_after_ms));
+        let mut ids = self.open.take_due(watermarks.minimum());
+        ids.retain(|id| {
+            let time = self.times[*id as usize].take_if(|time| *time <= watermarks.minimum());
+            time.inspect(|time| watermarks.note_fired(*time, *time)).is_some()
+        });
+        ids
+    }
+
+    /// Returns the end of the first scheduled window.
+    pub(super) fn next_end(&self) -> Option<TimestampMs> {
+        self.open.first().map(|time| time.saturating_add(self.over_after_ms + 1))
     }
 }

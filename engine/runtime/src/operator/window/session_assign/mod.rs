@@ -1,20 +1,21 @@
 //! `SessionAssign`: session windows over an append-only stream.
 
 mod row_buffer;
+mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use arrow::array::{Array, ArrayRef, RecordBatch};
-use arrow::compute::interleave_record_batch;
+use arrow::array::{Array, ArrayRef, Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use rainstorm_core::batch::columns::milliseconds;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
-use rainstorm_core::graph::{OperatorNode, SessionAssignSpec};
+use rainstorm_core::graph::{OperatorNode, SessionAssignSpec, WindowUpdates};
 use rainstorm_core::hash::hash_columns;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result, work};
 
 use self::row_buffer::{RowBuffer, RowRef};
+use self::updates::Updates;
 use super::session_keys::SessionKeys;
 use super::slicing::{Span, window_columns};
 use crate::operator::late_rows::report_late_rows;
@@ -22,10 +23,12 @@ use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 
 /// No session.
 pub(super) const NONE: u32 = u32::MAX;
+/// How many sessions are examined to find the one that ends next.
+const SAMPLED_SESSIONS: usize = 32;
 
 /// Buffers the rows of each key until the watermark closes their session, and emits them with its
 /// start and end.
@@ -50,8 +53,10 @@ pub(crate) struct SessionAssign {
     opened: u64,
     /// One timer per session. The session may have grown by the time it fires.
     due: Timers,
-    /// Sessions that are being emitted, each with its next row.
-    closed: VecDeque<(Span, RowRef)>,
+    /// The rows that have yet to be emitted or released.
+    queue: VecDeque<Run>,
+    /// Present if sessions are emitted before they close.
+    updates: Option<Updates>,
     rows: RowBuffer,
     watermarks: KeyGroupWatermarks,
     late_rows: u64,
@@ -67,8 +72,20 @@ struct Session {
     rows: (RowRef, RowRef),
     /// How many sessions were opened before it.
     sequence: u64,
-    /// Whether it was merged into another session.
+    /// Whether it has closed, or was merged into another session.
     is_gone: bool,
+    /// Whether it is listed among the changed sessions of [`Updates`].
+    is_changed: bool,
+}
+
+/// The rows that a session had at one moment. Later rows are only ever linked after them.
+struct Run {
+    window: Span,
+    /// The next row and the last.
+    rows: (RowRef, RowRef),
+    /// 1 emits the rows, -1 retracts them, and 0 does neither.
+    weight: i8,
+    releases: bool,
 }
 
 impl SessionAssign {
@@ -98,9 +115,10 @@ impl SessionAssign {
             earlier: BTreeMap::new(),
             opened: 0,
             due: Timers::default(),
-            closed: VecDeque::new(),
+            queue: VecDeque::new(),
+            updates: None,
             rows: RowBuffer::new(input.clone(), spec.keys.clone()),
-            watermarks: KeyGroupWatermarks::new(
+            watermarks: KeyGroupWatermarks::of_windows(
                 context.key_groups.clone(),
                 context.key_group_count,
             ),
@@ -128,11 +146,19 @@ impl SessionAssign {
             let start = times.value(row);
             let window = Span { end: start.saturating_add(self.spec.gap_ms), start };
             let hash = hashes.get(row).copied().unwrap_or(0);
-            let has_fired = !is_restored && self.keys.has_fired(*id, hash, start);
+            let has_fired = !is_restored
+                && (self.keys.has_fired(*id, hash, start)
+                    || self.watermarks.bars(start, window.end));
             let is_over = !is_restored && window.end <= self.watermarks.for_hash(hash);
             let place = RowRef { batch, row: row as u32 };
+            if self.updates.is_some() && !has_fired && !is_restored {
+                self.retract_touched(*id, window);
+            }
             if !has_fired && self.join_session(*id, window, place, is_over) {
                 self.rows.hold(place);
+                if self.updates.is_some() {
+                    self.note_joined(*id, window, is_restored);
+                }
             } else {
                 self.late_rows += 1;
                 late.push(row as u32);
@@ -202,7 +228,14 @@ impl SessionAssign {
     fn open(&mut self, group: u32, window: Span, place: RowRef) {
         let sequence = self.opened;
         self.opened += 1;
-        let session = Session { group, window, rows: (place, place), sequence, is_gone: false };
+        let session = Session {
+            group,
+            window,
+            rows: (place, place),
+            sequence,
+            is_gone: false,
+            is_changed: false,
+        };
         let number = self.free.pop().unwrap_or(self.sessions.len() as u32);
         if number as usize == self.sessions.len() {
             self.sessions.push(session);
@@ -243,6 +276,7 @@ impl SessionAssign {
 
     /// Closes the sessions that are over.
     fn close(&mut self, passed: TimestampMs) {
+        let mut closed = Vec::new();
         for number in self.due.take_due(passed) {
             let session = self.sessions[number as usize];
             if !session.is_gone && session.window.end > passed {
@@ -253,23 +287,31 @@ impl SessionAssign {
             if session.is_gone {
                 continue;
             }
-            self.closed.push_back((session.window, session.rows.0));
+            closed.push((session.window, session.rows));
+            self.sessions[number as usize].is_gone = true;
             self.unlist(number);
             self.keys.fire(session.group, session.window.end);
         }
         self.keys.forget(passed);
+        closed.sort_by_key(|(window, _)| *window);
+        let weight = i8::from(self.updates.is_none());
+        for (window, rows) in closed {
+            self.watermarks.note_fired(window.start, window.end);
+            self.queue.push_back(Run { window, rows, weight, releases: true });
+        }
     }
 
-    fn emit(&mut self, places: &[RowRef], windows: &[Span], out: &mut Output) -> Result<()> {
-        let (batches, places_in) = self.rows.pick(places);
-        let rows = interleave_record_batch(&batches, &places_in)
-            .map_err(|error| Error::compute("gather the rows of sessions", error))?;
-        let mut columns = rows.columns().to_vec();
+    /// Makes the keys ignore the sessions that lie beyond a reset watermark. Their times are barred instead.
+    fn limit_fired_ends(&mut self) {
+        self.keys.valid_until =
+            if self.watermarks.is_reset() { self.watermarks.maximum() } else { TimestampMs::MAX };
+    }
+
+    fn with_windows(&mut self, places: &[RowRef], windows: &[Span]) -> Result<RecordBatch> {
+        let mut columns = self.rows.gather(places)?.columns().to_vec();
         columns.extend(window_columns(windows, self.output.fields()));
-        let rows = RecordBatch::try_new(self.output.clone(), columns)
-            .map_err(|error| Error::compute("append the sessions of rows", error))?;
-        self.rows.release(places);
-        out.push(Batch::insert(rows))
+        RecordBatch::try_new(self.output.clone(), columns)
+            .map_err(|error| Error::compute("append the sessions of rows", error))
     }
 }
 
@@ -290,7 +332,10 @@ impl Operator for SessionAssign {
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        let watermark = Watermark(self.fire_updates(watermark.0));
         self.watermarks.advance(watermark.0);
+        self.limit_fired_ends();
+        self.queue_changes();
         self.close(self.watermarks.minimum());
         self.resume(out)?;
         // A future session's rows have the time end - 1 ms, which can equal the current watermark.
@@ -301,22 +346,45 @@ impl Operator for SessionAssign {
         })
     }
 
+    fn flush(&mut self, out: &mut Output) -> Result<()> {
+        self.queue_changes();
+        self.resume(out)
+    }
+
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        let (mut places, mut windows) = (Vec::new(), Vec::new());
-        while places.len() < TARGET_BATCH_ROWS
-            && let Some((window, place)) = self.closed.front_mut()
+        let mut places = Vec::new();
+        let mut windows = Vec::new();
+        let mut weights = Vec::new();
+        let mut released = Vec::new();
+        while places.len().max(released.len()) < TARGET_BATCH_ROWS
+            && let Some(run) = self.queue.front_mut()
         {
-            places.push(*place);
-            windows.push(*window);
-            match self.rows.next(*place) {
-                Some(next) => *place = next,
-                None => drop(self.closed.pop_front()),
+            let (place, last) = run.rows;
+            if run.weight != 0 {
+                places.push(place);
+                windows.push(run.window);
+                weights.push(run.weight);
+            }
+            if run.releases {
+                released.push(place);
+            }
+            match (place != last).then(|| self.rows.next(place)).flatten() {
+                Some(next) => run.rows.0 = next,
+                None => drop(self.queue.pop_front()),
             }
         }
-        if !self.closed.is_empty() {
+        if !self.queue.is_empty() {
             out.pause();
         }
-        if places.is_empty() { Ok(()) } else { self.emit(&places, &windows, out) }
+        if !places.is_empty() {
+            let rows = self.with_windows(&places, &windows)?;
+            out.push(match self.updates {
+                Some(_) => Batch::changes(rows, Int8Array::from(weights))?,
+                None => Batch::insert(rows),
+            })?;
+        }
+        self.rows.release(&released);
+        Ok(())
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -327,6 +395,7 @@ impl Operator for SessionAssign {
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.watermarks.restore(state)?;
+        self.limit_fired_ends();
         self.keys.restore(state)?;
         for rows in self.rows.read(state)? {
             self.add(&rows, true)?;
@@ -335,8 +404,14 @@ impl Operator for SessionAssign {
     }
 
     fn spill_layout(&self) -> Option<SpillLayout> {
-        let rows = self.rows.layout().due_after(self.spec.time, self.spec.gap_ms);
-        let tables = vec![rows, self.keys.layout(self.spec.keys.len())];
+        let SessionAssignSpec { time, gap_ms, .. } = self.spec;
+        let policy =
+            self.updates.as_ref().map_or(WindowUpdates::OF_INPUT, |updates| updates.policy);
+        let rows = self.rows.layout().due_by(move |rows, passed| {
+            let due = |time: TimestampMs| policy.next_due(time.saturating_add(gap_ms), passed);
+            Ok(milliseconds(rows.column(time))?.iter().map(|time| time.map(due)).collect())
+        });
+        let tables = vec![rows, self.keys.layout(self.spec.keys.len(), policy.lateness_ms)];
         SpillLayout::new(std::slice::from_ref(&self.spec.keys), tables)
     }
 
@@ -346,7 +421,20 @@ impl Operator for SessionAssign {
             // The nodes of a tree are at least half full.
             + 2 * self.earlier.len() * size_of::<((u32, TimestampMs), u32)>()
             + self.due.memory_bytes()
++ self.updates.as_ref().map_or(0, Updates::memory_bytes)
             + self.rows.memory_bytes()
+    }
+
+    fn event_time(&self) -> EventTimeStatus {
+        // A timer may be earlier than the end of its session, so it does not tell which session is next.
+        let ends = self
+            .due
+            .ids()
+            .map(|number| &self.sessions[number as usize])
+            .filter(|session| !session.is_gone)
+            .map(|session| session.window.end);
+        let next_window_end = ends.take(SAMPLED_SESSIONS).min().filter(|_| self.updates.is_none());
+        EventTimeStatus { late_rows: self.late_rows, partly_late_rows: 0, next_window_end }
     }
 
     fn counts(&self) -> Counts {

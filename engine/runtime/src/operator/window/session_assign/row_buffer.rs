@@ -1,9 +1,7 @@
 //! Buffered rows, linked into one list per session and released in any order.
 
-use std::collections::BTreeMap;
-
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
+use arrow::compute::{filter_record_batch, interleave_record_batch};
 use arrow::datatypes::SchemaRef;
 use rainstorm_core::batch::size::BufferTracker;
 use rainstorm_core::batch::views::compact;
@@ -30,15 +28,20 @@ pub(super) struct RowRef {
 pub(super) struct RowBuffer {
     schema: SchemaRef,
     keys: Vec<usize>,
-    batches: BTreeMap<u32, BufferedBatch>,
-    next_batch: u32,
+    /// By number. The numbers of dropped batches are reused.
+    batches: Vec<BufferedBatch>,
+    free: Vec<u32>,
     slots: RowSlots,
     buffers: BufferTracker,
     links_bytes: usize,
 }
 
+#[derive(Default)]
 struct BufferedBatch {
-    rows: RecordBatch,
+    /// `None` once it has been dropped.
+    rows: Option<RecordBatch>,
+    /// The index among the batches that rows are being gathered from.
+    picked: Option<usize>,
     links: Vec<Link>,
     held_rows: usize,
     first_slot: u64,
@@ -59,8 +62,8 @@ impl RowBuffer {
         Self {
             schema,
             keys,
-            batches: BTreeMap::new(),
-            next_batch: 0,
+            batches: Vec::new(),
+            free: Vec::new(),
             slots: RowSlots::default(),
             buffers: BufferTracker::default(),
             links_bytes: 0,
@@ -69,80 +72,81 @@ impl RowBuffer {
 
     /// Adds a batch and returns its number. Only rows passed to [`hold`](Self::hold) are buffered.
     pub(super) fn push(&mut self, rows: &RecordBatch) -> u32 {
-        let number = self.next_batch;
-        self.next_batch = self.next_batch.wrapping_add(1);
+        let number = self.free.pop().unwrap_or(self.batches.len() as u32);
+        self.batches
+            .resize_with(self.batches.len().max(number as usize + 1), BufferedBatch::default);
         let rows = compact(rows);
         let links = vec![Link::Gone; rows.num_rows()];
         self.buffers.add(&rows);
         self.links_bytes += size_of_val(&*links);
         let first_slot = self.slots.issue(links.len());
-        self.batches.insert(number, BufferedBatch { rows, links, held_rows: 0, first_slot });
+        self.batches[number as usize] =
+            BufferedBatch { rows: Some(rows), picked: None, links, held_rows: 0, first_slot };
         number
     }
 
     /// Marks a row as buffered. It may already be [linked](Self::link).
     pub(super) fn hold(&mut self, place: RowRef) {
-        if let Some(batch) = self.batches.get_mut(&place.batch) {
-            batch.held_rows += 1;
-            let link = &mut batch.links[place.row as usize];
-            if *link == Link::Gone {
-                *link = Link::Last;
-            }
+        let batch = &mut self.batches[place.batch as usize];
+        batch.held_rows += 1;
+        let link = &mut batch.links[place.row as usize];
+        if *link == Link::Gone {
+            *link = Link::Last;
         }
     }
 
     /// Drops a batch if none of its rows is buffered.
-    pub(super) fn seal(&mut self, batch: u32) {
-        if self.batches.get(&batch).is_some_and(|batch| batch.held_rows == 0) {
-            self.drop(batch);
-        }
-    }
-
-    fn drop(&mut self, batch: u32) {
-        if let Some(batch) = self.batches.remove(&batch) {
-            self.buffers.remove(&batch.rows);
-            self.links_bytes -= size_of_val(&*batch.links);
+    pub(super) fn seal(&mut self, number: u32) {
+        let batch = &mut self.batches[number as usize];
+        if let Some(rows) = batch.rows.take_if(|_| batch.held_rows == 0) {
+            self.buffers.remove(&rows);
+            self.links_bytes -= size_of_val(&*std::mem::take(&mut batch.links));
+            self.free.push(number);
         }
     }
 
     /// Links `next` after `last`.
     pub(super) fn link(&mut self, last: RowRef, next: RowRef) {
-        if let Some(batch) = self.batches.get_mut(&last.batch) {
-            batch.links[last.row as usize] = Link::Next(next);
-        }
+        self.batches[last.batch as usize].links[last.row as usize] = Link::Next(next);
     }
 
     /// Returns the row that follows.
     pub(super) fn next(&self, place: RowRef) -> Option<RowRef> {
-        match self.batches.get(&place.batch)?.links[place.row as usize] {
+        match self.batches[place.batch as usize].links[place.row as usize] {
             Link::Next(next) => Some(next),
             Link::Last | Link::Gone => None,
         }
     }
 
-    /// Returns the batches of rows, and where each row is among these.
-    pub(super) fn pick(&self, places: &[RowRef]) -> (Vec<&RecordBatch>, Vec<(usize, usize)>) {
-        let mut numbers: Vec<u32> = places.iter().map(|place| place.batch).collect();
-        numbers.sort_unstable();
-        numbers.dedup();
-        let batches = numbers.iter().map(|number| &self.batches[number].rows).collect();
-        let at = |place: &RowRef| {
-            (numbers.partition_point(|number| *number < place.batch), place.row as usize)
+    /// Copies rows into one batch.
+    pub(super) fn gather(&mut self, places: &[RowRef]) -> Result<RecordBatch> {
+        let mut numbers = Vec::new();
+        let index = |place: &RowRef| {
+            let picked = self.batches[place.batch as usize].picked.get_or_insert_with(|| {
+                numbers.push(place.batch as usize);
+                numbers.len() - 1
+            });
+            (*picked, place.row as usize)
         };
-        (batches, places.iter().map(at).collect())
+        let indices: Vec<_> = places.iter().map(index).collect();
+        for number in &numbers {
+            self.batches[*number].picked = None;
+        }
+        let batches: Vec<_> =
+            numbers.iter().filter_map(|number| self.batches[*number].rows.as_ref()).collect();
+        interleave_record_batch(&batches, &indices)
+            .map_err(|error| Error::compute("gather the rows of sessions", error))
     }
 
     /// Releases rows.
     pub(super) fn release(&mut self, places: &[RowRef]) {
         for place in places {
-            let Some(batch) = self.batches.get_mut(&place.batch) else { continue };
+            let batch = &mut self.batches[place.batch as usize];
             batch.links[place.row as usize] = Link::Gone;
             let slot = batch.first_slot + u64::from(place.row);
             self.slots.release(slot..slot + 1);
             batch.held_rows -= 1;
-            if batch.held_rows == 0 {
-                self.drop(place.batch);
-            }
+            self.seal(place.batch);
         }
     }
 
@@ -151,8 +155,11 @@ impl RowBuffer {
         let (deleted, unsaved) = self.slots.take();
         let unsaved = if writer.wants_all() { 0 } else { unsaved };
         writer.tombstones(NAME, VERSION, &deleted)?;
-        let new = self.batches.values().filter(|batch| batch.first_slot >= unsaved);
+        let mut new: Vec<_> =
+            self.batches.iter().filter(|batch| batch.first_slot >= unsaved).collect();
+        new.sort_by_key(|batch| batch.first_slot);
         for BufferedBatch { rows, links, first_slot, .. } in new {
+            let Some(rows) = rows else { continue };
             let is_held: BooleanArray =
                 links.iter().map(|link| Some(*link != Link::Gone)).collect();
             let rows = filter_record_batch(rows, &is_held)

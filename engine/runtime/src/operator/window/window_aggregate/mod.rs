@@ -14,13 +14,14 @@ use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
 use super::clock::WindowClock;
+use super::lateness::{Admission, admit, shape};
 use super::local_window_aggregate::LocalRows;
 use super::partial_groups::Grouping;
 use super::slice_store::Slices;
 use super::slicing::{RowSelection, Slicing, Span, divide_batch, divide_by_window, window_columns};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
 
 /// Aggregates each row once, into its slice, and emits a window when the watermark passes its end.
 /// Windows are emitted in the order of their ends, each with its non-empty groups. One slice can
@@ -44,6 +45,7 @@ pub(crate) struct WindowAggregate {
     /// The memory used by the last firing. It counts until the next rows or flush.
     fired_bytes: usize,
     late_rows: u64,
+    partly_late_rows: u64,
     untimed_rows: u64,
     schema: SchemaRef,
     key_group_count: u16,
@@ -68,7 +70,7 @@ impl WindowAggregate {
         node: &OperatorNode,
         context: &OperatorContext,
     ) -> Result<Self> {
-        if let Some(window) = cut(spec.window) {
+        if let Some(window) = shape(spec.window) {
             window.validate()?;
         }
         let grouping = Grouping::new(&spec.keys, &spec.aggregates, &node.inputs[0])?;
@@ -78,7 +80,7 @@ impl WindowAggregate {
             input_keys: spec.keys.clone(),
             slices: Slices::new(grouping),
             firing: None,
-            watermarks: KeyGroupWatermarks::new(
+            watermarks: KeyGroupWatermarks::of_windows(
                 context.key_groups.clone(),
                 context.key_group_count,
             ),
@@ -88,6 +90,7 @@ impl WindowAggregate {
             },
             fired_bytes: 0,
             late_rows: 0,
+            partly_late_rows: 0,
             untimed_rows: 0,
             schema: Arc::clone(&node.output),
             key_group_count: context.key_group_count,
@@ -119,13 +122,15 @@ impl WindowAggregate {
         let rows = insertions(batch)?;
         let keys = self.slices.grouping().keys(&rows);
         for (span, selected) in spans {
-            let [on_time, late] = self.divide_late(span, selected, &keys)?;
+            let Admission { accepted, partly_late, late } =
+                admit(self.window, &self.watermarks, (span, selected), &keys)?;
+            self.partly_late_rows += partly_late.len() as u64;
             if late.len() > 0 {
                 self.late_rows += late.len() as u64;
                 out.push_late(|| late.pick_rows(&rows))?;
             }
-            if on_time.len() > 0 {
-                self.slices.update(span, &on_time, &keys, &arguments)?;
+            if accepted.len() > 0 {
+                self.slices.update(span, &accepted, &keys, &arguments)?;
             }
         }
         Ok(())
@@ -139,33 +144,15 @@ impl WindowAggregate {
         let keys = &part[..self.slices.grouping().num_keys()];
         let (spans, _) = divide_by_window(&milliseconds(start)?, &milliseconds(end)?);
         for (span, groups) in spans {
-            let [on_time, late] = self.divide_late(span, groups, keys)?;
+            let Admission { accepted, partly_late, late } =
+                admit(self.window, &self.watermarks, (span, groups), keys)?;
+            self.partly_late_rows += local.count(&partly_late)?;
             self.late_rows += local.count(&late)?;
-            if on_time.len() > 0 {
-                self.slices.merge(span, &on_time, part)?;
+            if accepted.len() > 0 {
+                self.slices.merge(span, &accepted, part)?;
             }
         }
         Ok(())
-    }
-
-    /// Splits the rows of a slice into on-time and late ones. A row is late if all its windows have
-    /// fired.
-    fn divide_late(
-        &self,
-        slice: Span,
-        rows: RowSelection,
-        keys: &[ArrayRef],
-    ) -> Result<[RowSelection; 2]> {
-        let last = self.last_window(slice).time();
-        Ok(if last > self.watermarks.maximum() {
-            [rows, RowSelection::none()]
-        } else if last <= self.watermarks.minimum() {
-            [RowSelection::none(), rows]
-        } else {
-            let picked = keys.iter().map(|key| rows.pick(key)).collect::<Result<Vec<_>>>()?;
-            let has_fired = self.have_fired(last, &picked, rows.len())?;
-            rows.divide(&has_fired)
-        })
     }
 
     /// Returns for each row of keys whether a window of this time has fired for it.
@@ -174,18 +161,14 @@ impl WindowAggregate {
         if !keys.is_empty() {
             hash_columns(keys, &mut hashes)?;
         }
-        Ok(hashes.into_iter().map(|hash| time <= self.watermarks.for_hash(hash)).collect())
-    }
-
-    fn last_window(&self, slice: Span) -> Span {
-        cut(self.window).map_or(slice, |window| window.last_window(slice))
+        Ok(hashes.into_iter().map(|hash| self.watermarks.has_closed(time, hash)).collect())
     }
 
     /// Returns the first window that has rows and has not fired, if it is due.
     fn next_due(&self, firing: Firing) -> Option<Span> {
         let is_open =
             |window: Span| window.time() > self.watermarks.minimum() && Some(window) > firing.last;
-        let next = match cut(self.window) {
+        let next = match shape(self.window) {
             None => self.slices.first(),
             Some(cut) => self.slices.spans().find_map(|slice| cut.first_window(slice, is_open)),
         };
@@ -200,7 +183,7 @@ impl WindowAggregate {
     fn fire(&mut self, window: Span, out: &mut Output) -> Result<()> {
         out.expect(self.slices.bytes_to_fire(window))?;
         self.slices.skipped = out.failures.skips().then(Vec::new);
-        let (columns, groups) = match cut(self.window) {
+        let (columns, groups) = match shape(self.window) {
             None => self.slices.take(&[window])?,
             Some(cut) => self.fire_slices(cut, window)?,
         };
@@ -246,14 +229,16 @@ impl WindowAggregate {
     }
 
     /// Removes the groups for which the window had already fired before a restore merged them with
-    /// other key groups.
+    /// other key groups, or before the watermark was reset.
     fn unfired(
         &self,
         window: Span,
         columns: Vec<ArrayRef>,
         groups: usize,
     ) -> Result<(Vec<ArrayRef>, usize)> {
-        if window.time() > self.watermarks.maximum() {
+        if window.time() > self.watermarks.maximum()
+            && !self.watermarks.bars(window.time(), window.time())
+        {
             return Ok((columns, groups));
         }
         let keys = &columns[..self.slices.grouping().num_keys()];
@@ -277,15 +262,6 @@ impl WindowAggregate {
         let result = self.slices.read(&spans);
         self.slices.remove(&done);
         result
-    }
-}
-
-fn cut(window: WindowSpec) -> Option<Window> {
-    match window {
-        WindowSpec::EventTime { window, .. } | WindowSpec::ProcessingTime { window } => {
-            Some(window)
-        }
-        WindowSpec::Attached { .. } => None,
     }
 }
 
@@ -341,11 +317,12 @@ impl Operator for WindowAggregate {
         let Some(mut firing) = self.firing.take() else { return Ok(()) };
         while let Some(window) = self.next_due(firing) {
             self.fire(window, out)?;
+            self.watermarks.note_fired(window.time(), window.time());
             firing.last = Some(window);
             if out.is_full() {
                 self.firing = Some(firing);
                 out.pause();
-                return Ok(());
+                return out.coalesce();
             }
         }
         if self.clock.is_none() || firing.until < TimestampMs::MAX {
@@ -353,7 +330,7 @@ impl Operator for WindowAggregate {
             // saved as it is, because another subtask may resume from it.
             self.watermarks.advance(firing.until);
         }
-        Ok(())
+        out.coalesce()
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -374,7 +351,7 @@ impl Operator for WindowAggregate {
     }
 
     fn spill_layout(&self) -> Option<SpillLayout> {
-        let cut = cut(self.window);
+        let cut = shape(self.window);
         let slices = self.slices.layout(move |slice, passed| match cut {
             None => Some(slice.time()),
             Some(cut) => cut.first_window(slice, |it| it.time() > passed).map(Span::time),
@@ -389,6 +366,15 @@ impl Operator for WindowAggregate {
 
     fn memory_bytes(&self) -> usize {
         self.slices.memory_bytes() + self.fired_bytes
+    }
+
+    fn event_time(&self) -> EventTimeStatus {
+        let next = self.next_due(Firing { until: TimestampMs::MAX, last: None });
+        EventTimeStatus {
+            late_rows: self.late_rows,
+            partly_late_rows: self.partly_late_rows,
+            next_window_end: next.map(|window| window.end),
+        }
     }
 
     fn counts(&self) -> Counts {

@@ -91,7 +91,7 @@ fn the_operator_pauses_between_windows() {
         test.rows("+ a 1 0\n + b 2 1");
         test.watermark(100);
         test.end(0);
-        assert!(test.most_rows_at_once() <= 2 * crate::operator::output::SMALL_BATCHES_MAX);
+        assert!(test.most_rows_at_once() <= 2 * crate::operator::output::FULL_ROWS);
         assert_eq!(test.lines().len(), rows);
         assert_eq!(test.operator().memory_bytes(), 0);
     }

@@ -14,14 +14,14 @@ use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use self::discovery::Discovery;
-use self::schedule::{Advance, Schedule};
+use self::schedule::{Advance, Schedule, ScheduledSplit};
 use super::SourceEvent;
 use super::alignment::{self, Member, UNCONSTRAINED};
 use super::checkpointed_reader::CheckpointedReader;
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
+use super::rules::WatermarkRules;
 use super::ticks::Ticks;
-use crate::operator::batch_watermark;
 use crate::task::{SplitWatermark, TaskId, TaskMetrics};
 
 /// How often a waiting subtask checks its lag, its idleness and whether discovery is due.
@@ -53,6 +53,9 @@ pub(crate) struct EnumeratedDriver {
     commits: watch::Receiver<Epoch>,
     pub(super) preparer: Preparer,
     watermark: Option<WatermarkSpec>,
+    pub(super) rules: WatermarkRules,
+    /// The count that the reader had when its silence was last measured.
+    confirmations: Option<u64>,
     /// See [`ScanRequest`](rainstorm_core::graph::ScanRequest).
     feeds_lookups: bool,
     emitted_watermark: Watermark,
@@ -111,6 +114,8 @@ impl EnumeratedDriver {
             commits: sources.commits(),
             preparer,
             watermark: spec.watermark.clone(),
+            rules: WatermarkRules::default(),
+            confirmations: None,
             feeds_lookups: spec.request().feeds_lookups,
             emitted_watermark: Watermark::MIN,
             said_idle: false,
@@ -144,7 +149,11 @@ impl EnumeratedDriver {
             let aligned =
                 self.member.as_mut().map(|it| it.report(self.schedule.aligned_watermark()));
             // A ticked source holds its group back, but is never paused: it must reach its tick.
-            self.schedule.plan(aligned.filter(|_| self.ticks.is_none()).unwrap_or(UNCONSTRAINED));
+            self.schedule.plan(
+                aligned
+                    .filter(|_| self.ticks.is_none() && self.rules.hold.is_none())
+                    .unwrap_or(UNCONSTRAINED),
+            );
             if self.has_ended(now) {
                 self.metrics.lock_watermark_splits().held_by = None;
                 return Ok(SourceEvent::Ended);
@@ -165,7 +174,12 @@ impl EnumeratedDriver {
                     self.reader.committed(epoch);
                 }
                 Waited::TimedOut if has_news => return Ok(self.news()),
-                Waited::TimedOut => self.publish_holder(),
+                Waited::TimedOut => {
+                    self.publish_holder();
+                    if self.ticks.is_none() {
+                        self.advance_if_quiet();
+                    }
+                }
                 Waited::GroupChanged => {}
             }
         }
@@ -197,9 +211,29 @@ impl EnumeratedDriver {
     /// Returns the watermark or idleness that a ticked source must send before its barrier. Otherwise
     /// their effect would wait for the next tick.
     pub(crate) fn news_before_barrier(&mut self) -> Option<SourceEvent> {
-        self.ticks.as_ref()?;
+        if self.ticks.is_some() {
+            self.advance_if_quiet();
+        } else {
+            self.rules.hold?;
+        }
         self.observe();
         self.has_news().then(|| self.news())
+    }
+
+    /// Advances the splits by the clock if all of them are known to have no unread records.
+    fn advance_if_quiet(&mut self) {
+        let confirmations = self.reader.reader.confirmations();
+        let now = self.observe();
+        let is_quiet = self.metrics.lag() == Some(0);
+        let known = std::mem::replace(&mut self.confirmations, confirmations);
+        if is_quiet && confirmations.is_some() && confirmations == known {
+            return;
+        }
+        if let Some(ms) =
+            self.rules.idle_advance.as_mut().and_then(|idle| idle.observe(is_quiet, now))
+        {
+            self.schedule.advance_by(ms);
+        }
     }
 
     /// Returns whether a ticked reader has yet to return some changes. A limit may end its split first.
@@ -222,6 +256,9 @@ impl EnumeratedDriver {
         self.metrics.set_lag(lag.filter(|lag| *lag > 0 || obstacle.is_none()));
         self.metrics.set_retained_bytes(reader.retained_bytes().filter(|_| obstacle.is_none()));
         self.metrics.set_obstacle(obstacle);
+        self.rules
+            .hold
+            .take_if(|_| !self.discovery.is_first_pending() && self.schedule.has_read_backlog());
         now
     }
 
@@ -265,9 +302,22 @@ impl EnumeratedDriver {
         let has_input = rows.num_rows() > 0 || !details.rejected.is_empty();
         let prepared = self.preparer.prepare(rows, details, self.clock.now_ms())?;
         let watermark = match (&self.watermark, &prepared.batch) {
-            (Some(spec), Some(batch)) => batch_watermark(&spec.expr, batch.rows())?,
+            (Some(spec), Some(batch)) => {
+                let ScheduledSplit { strays, state, .. } = self.schedule.split_mut(split);
+                let watermark = strays.watermark(
+                    &spec.expr,
+                    batch.rows(),
+                    state.watermark,
+                    self.clock.now_ms(),
+                )?;
+                self.metrics.batch_tables.note(&self.table, strays.take_notes());
+                watermark
+            }
             _ => TimestampMs::MIN,
         };
+        if let Some(idle) = self.rules.idle_advance.as_mut().filter(|_| has_input) {
+            idle.interrupt();
+        }
         self.schedule.count(split, prepared.accepted_rows);
         self.observe();
         self.schedule.advance(split, Advance { watermark, has_input, is_last });
@@ -318,7 +368,10 @@ impl EnumeratedDriver {
     /// splits are idle it is the highest, so the order in which they became idle does not matter.
     fn rising_split(&self) -> Option<&SplitState> {
         // The backlog of a split that appeared while the job was stopped must not be late.
-        let is_held = self.discovery.is_first_pending() || self.reader.reader.holds_watermark();
+        let is_held = self.discovery.is_first_pending()
+            || self.reader.reader.holds_watermark()
+            || self.rules.hold.is_some()
+            || self.rules.holds_ticks && self.is_reading_tick();
         if self.watermark.is_none() || is_held {
             return None;
         }

@@ -5,7 +5,9 @@ use std::time::Duration;
 use rainstorm_core::connector::{SourceReader, SplitState};
 use rainstorm_core::time::{Instant, TimestampMs};
 
+use crate::operator::StrayGuard;
 use crate::task::source::alignment::UNCONSTRAINED;
+use crate::task::source::idle_advance::advance;
 
 /// How far a split may be ahead of another of its subtask that has unread records.
 const LEAD_MAX_MS: i64 = 1000;
@@ -19,6 +21,7 @@ const GAP_MAX: Duration = Duration::from_millis(500);
 pub(super) struct ScheduledSplit {
     /// Its position is stale. The reader has the current one.
     pub(super) state: SplitState,
+    pub(super) strays: StrayGuard,
     rows: u64,
     /// The number of its latest fetch, by which splits with equal watermarks take turns.
     turn: u64,
@@ -70,6 +73,7 @@ impl Schedule {
         self.order.push(self.splits.len());
         self.splits.push(ScheduledSplit {
             state,
+            strays: StrayGuard::default(),
             rows: 0,
             turn: 0,
             lag: None,
@@ -82,6 +86,17 @@ impl Schedule {
 
     pub(super) fn splits(&self) -> &[ScheduledSplit] {
         &self.splits
+    }
+
+    pub(super) fn split_mut(&mut self, index: usize) -> &mut ScheduledSplit {
+        &mut self.splits[index]
+    }
+
+    /// Advances the watermarks of the unfinished splits by the clock.
+    pub(super) fn advance_by(&mut self, ms: i64) {
+        for index in &self.order {
+            advance(&mut self.splits[*index].state.watermark, ms);
+        }
     }
 
     /// Records the time, and what the reader knows about each unfinished split.

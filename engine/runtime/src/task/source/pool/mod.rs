@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use rainstorm_base::time::ClockRef;
 use rainstorm_core::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
 };
@@ -20,6 +21,7 @@ use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::watch;
 
+use super::idle_advance::{IdleAdvance, advance};
 use super::indexed::Indexed;
 use super::shared_split::{Piece, SharedIndex, SharedSplit};
 use crate::batch_query::source_of;
@@ -36,6 +38,8 @@ pub struct SplitPool {
     watch: Option<Arc<dyn Watch>>,
     readers: usize,
     reading: Reading,
+    /// Whether no split had a watermark at the start.
+    pub(super) is_new: bool,
     /// Tells subtasks with nothing to read that the watermark may have advanced, since they must
     /// forward it too. They cannot be idle, or the next rows that they take would be late.
     progress: watch::Sender<()>,
@@ -68,6 +72,8 @@ struct State {
     backlog: BTreeSet<usize>,
     /// The error of the last split discovery.
     failed: Option<Error>,
+    /// Advances `reached` at each discovery that finds nothing.
+    idle_advance: Option<(IdleAdvance, ClockRef)>,
 }
 
 /// A future that several subtasks await. Any of them can drive it, so a busy subtask does not stall
@@ -163,9 +169,17 @@ impl SplitPool {
         let reached = splits.iter().map(|split| split.watermark).max();
         let watch = source.watch(&mut splits)?;
         let reached = (reached.unwrap_or(TimestampMs::MIN), None);
+        let is_new = reached.0 == TimestampMs::MIN;
         let state = Mutex::new(State { reached, ..State::default() });
-        let pool =
-            Self { source, watch, readers, reading, progress: watch::Sender::new(()), state };
+        let pool = Self {
+            source,
+            watch,
+            readers,
+            reading,
+            is_new,
+            progress: watch::Sender::new(()),
+            state,
+        };
         for split in splits.into_iter().filter(|split| !split.finished) {
             pool.add(&mut pool.lock(), split, false);
         }
@@ -185,6 +199,11 @@ impl SplitPool {
         }
     }
 
+    /// Lets the clock advance the watermark while there are no splits.
+    pub(super) fn advance_when_quiet(&self, idle: IdleAdvance, clock: &ClockRef) {
+        self.lock().idle_advance = Some((idle, Arc::clone(clock)));
+    }
+
     /// Adds newly discovered splits.
     fn add_found(&self, watch: &dyn Watch, found: Result<Vec<Split>>) {
         let state = &mut *self.lock();
@@ -197,6 +216,13 @@ impl SplitPool {
                 found.for_each(|split| self.add(state, split, watch.follows()));
                 // A file that has just been written is found by the second poll.
                 state.has_found_all |= had_looked || !watch.has_incomplete_files();
+                let is_quiet = state.splits.is_empty() && !watch.has_incomplete_files();
+                if let Some((idle, clock)) = &mut state.idle_advance
+                    && let Some(ms) = idle.observe(is_quiet, clock.instant())
+                {
+                    advance(&mut state.reached.0, ms);
+                    self.tell_progress();
+                }
             }
             Err(error) => state.failed = Some(error),
         }

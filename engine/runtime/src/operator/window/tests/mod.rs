@@ -1,0 +1,4 @@
+//! Tests that concern several window operators.
+
+mod firing;
+mod phases;
