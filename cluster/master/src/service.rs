@@ -3,12 +3,13 @@
 use rainstorm_core::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
 use rainstorm_macros::boxed;
-use rainstorm_proto::master::alignment_server::Alignment;
-use rainstorm_proto::master::master_server::Master as MasterService;
-use rainstorm_proto::master::report_request::Report;
-use rainstorm_proto::master::{
+use rainstorm_proto::current::master::alignment_server::Alignment;
+use rainstorm_proto::current::master::master_server::Master as MasterService;
+use rainstorm_proto::current::master::report_request::Report;
+use rainstorm_proto::current::master::{
     AlignReply, AlignRequest, DrainReply, DrainRequest, ReportReply, ReportRequest,
 };
+use rainstorm_proto::{current, master as released};
 use tonic::{Request, Response, Status};
 
 use crate::convert;
@@ -65,6 +66,9 @@ impl MasterService for WorkerService {
             job.record_progress(worker.clone(), progress);
         }
         job.record_measures(request.tasks);
+        if let Some(event_time) = request.event_time {
+            job.record_event_time(worker.clone(), event_time);
+        }
         job.warn_of_late_rows(master.node.clock.instant());
         match &request.report {
             Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(&worker, snapshot),
@@ -93,5 +97,21 @@ impl Alignment for WorkerService {
         let job = job.ok_or_else(|| Status::unavailable("the attempt does not run here"))?;
         let groups = job.sources.align(id, job.slots().keys(), &WorkerId::new(&worker_id), groups);
         Ok(Response::new(AlignReply { groups }))
+    }
+}
+
+#[tonic::async_trait]
+impl released::master_server::Master for WorkerService {
+    async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
+        MasterService::drain(self, request).await
+    }
+
+    async fn report(
+        &self,
+        request: Request<released::ReportRequest>,
+    ) -> Result<Response<ReportReply>, Status> {
+        let request = current::convert(request.get_ref())
+            .map_err(|error| Status::internal(error.to_string()))?;
+        MasterService::report(self, Request::new(request)).await
     }
 }

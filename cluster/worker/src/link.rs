@@ -7,8 +7,9 @@ use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::Route;
+use rainstorm_proto::current;
+use rainstorm_proto::current::master::master_client::MasterClient;
 use rainstorm_proto::master::alignment_client::AlignmentClient;
-use rainstorm_proto::master::master_client::MasterClient;
 use rainstorm_proto::master::{AlignReply, AlignRequest, DrainRequest, ReportRequest};
 use tonic::{Code, Status};
 
@@ -20,6 +21,15 @@ pub trait MasterLink: Send + Sync {
     /// # Errors
     /// `FAILED_PRECONDITION` if the attempt has ended. The worker retries transient errors.
     async fn report(&self, request: ReportRequest) -> Result<(), Status>;
+
+    /// Like [`report`](Self::report), with the fields that the released message lacks. The default drops them.
+    #[doc(hidden)]
+    async fn report_current(&self, request: current::master::ReportRequest) -> Result<(), Status> {
+        self.report(
+            current::convert(&request).map_err(|error| Status::internal(error.to_string()))?,
+        )
+        .await
+    }
 
     /// Exchanges the watermarks of alignment groups. By default, other workers hold no group back.
     ///
@@ -71,6 +81,13 @@ impl GrpcMaster {
 #[async_trait]
 impl MasterLink for GrpcMaster {
     async fn report(&self, request: ReportRequest) -> Result<(), Status> {
+        self.report_current(
+            current::convert(&request).map_err(|error| Status::internal(error.to_string()))?,
+        )
+        .await
+    }
+
+    async fn report_current(&self, request: current::master::ReportRequest) -> Result<(), Status> {
         let (from, mut client) = self.client();
         let answer = tokio::select! {
             answer = client.report(request) => answer,
@@ -100,6 +117,10 @@ impl MasterLink for GrpcMaster {
 impl<L: MasterLink + ?Sized> MasterLink for Arc<L> {
     async fn report(&self, request: ReportRequest) -> Result<(), Status> {
         (**self).report(request).await
+    }
+
+    async fn report_current(&self, request: current::master::ReportRequest) -> Result<(), Status> {
+        (**self).report_current(request).await
     }
 
     async fn align(&self, request: AlignRequest) -> Result<AlignReply, Status> {

@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rainstorm_core::graph::{JobGraph, Stage};
 use rainstorm_formats::notes::Note;
+use rainstorm_proto::current::master::EventTime;
 use rainstorm_proto::master::{InputNote, Progress, input_note};
 use rainstorm_proto::monitor::{
     OperatorMeasures, SourceCounts, SplitWatermark, TableWatermark, TaskMeasures,
 };
-use rainstorm_runtime::state::Counts;
+use rainstorm_runtime::state::{Counts, EventTimeStatus};
 use rainstorm_runtime::task::{self, Activity, Meter, TaskId, TaskMetrics};
 
 /// Adds up the counters of tasks.
@@ -37,6 +38,26 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
     let notes = metrics.values().flat_map(|counters| counters.input_notes());
     let input_notes = notes.map(note_to_wire).collect();
     Progress { watermark_ms, sources, input_notes, ..to_wire(counts) }
+}
+
+/// Adds up the late rows of tasks, once all of them have restored their counts.
+pub(crate) fn event_time(
+    graph: &JobGraph,
+    metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>,
+) -> Option<EventTime> {
+    let mut sum = EventTimeStatus::default();
+    for (task, counters) in metrics {
+        let stage = graph.stage(task.stage);
+        if !stage.chain.is_empty() && counters.meters(stage).is_empty() {
+            return None;
+        }
+        sum += counters.event_time();
+    }
+    Some(EventTime {
+        late_rows: sum.late_rows,
+        partly_late_rows: sum.partly_late_rows,
+        next_window_end_ms: sum.next_window_end,
+    })
 }
 
 fn note_to_wire((topic, note): (String, Note)) -> InputNote {

@@ -1,5 +1,7 @@
 //! Ends an attempt, and then either ends the job or restarts it.
 
+use std::sync::Arc;
+
 use rainstorm_base::time::Instant;
 use rainstorm_core::{Attempt, ErrorKind};
 
@@ -49,6 +51,7 @@ impl JobManager {
         self.stop_tasks(now, effects);
         self.restart_at = now;
         let why = match &self.next_graph {
+            Some(next) if Arc::ptr_eq(&next.0, &self.graph) => "its watermark is being reset",
             Some(_) => "it is being rescaled",
             None => "one of its workers is being drained",
         };

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::log_target::EVENTS;
-use rainstorm_core::graph::{SinkTarget, Stage};
-use rainstorm_core::{Attempt, Generation, StageId};
+use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Attempt, Generation, Result, StageId};
 use rainstorm_jobs::{Adopted, Deployment, Message, WorkerId};
+use rainstorm_proto::worker::state_reference::Location;
+use rainstorm_proto::worker::{DeployRequest, StateReference};
+use rainstorm_runtime::state::{TaskList, file};
 use rainstorm_runtime::task::TaskId;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +48,13 @@ impl Driver {
             &peers,
             directory.as_ref(),
         );
+        let request = request.and_then(|request| {
+            if self.job.resets_watermarks_in(attempt) {
+                without_watermarks(request, &deployment.graph.0, self.runner.node.clock.now_ms())
+            } else {
+                Ok(request)
+            }
+        });
         match request {
             Ok(mut request) => {
                 request.known_splits = self.known_splits(deployment);
@@ -88,6 +99,26 @@ impl Driver {
         self.channel_tasks.spawn(channel.run(commands));
         self.channels.insert(worker.clone(), sender);
     }
+}
+
+/// Clears the watermarks of the splits, and tells the operators with windows to forget theirs.
+fn without_watermarks(
+    mut request: DeployRequest,
+    graph: &JobGraph,
+    now: TimestampMs,
+) -> Result<DeployRequest> {
+    for split in request.splits.iter_mut().flat_map(|task| &mut task.splits) {
+        split.watermark_ms = TimestampMs::MIN;
+    }
+    let list = TaskList::WatermarkReset.table(&[now])?;
+    let operators = graph.stages.iter().flat_map(|stage| &stage.chain);
+    let lists = operators.filter(|node| node.spec.fires_windows()).map(|node| (node.id, &list));
+    let bytes = file::encode(lists)?.concat();
+    request.state.push(StateReference {
+        size_bytes: bytes.len() as u64,
+        location: Some(Location::Inline(bytes.into())),
+    });
+    Ok(request)
 }
 
 fn has_client_task(worker: &WorkerId, deployment: &Deployment) -> bool {

@@ -56,7 +56,9 @@ impl ViewPlan {
         let may_be_idle = |spec: &SourceSpec| {
             let options = WatermarkOptions::of(&spec.options).ok();
             spec.watermark.is_some()
-                && options.is_some_and(|it| it.idle_timeout(settings.idle_timeout).is_some())
+                && options.is_some_and(|options| {
+                    options.idle_timeout(settings.idle_timeout).or(options.idle_advance).is_some()
+                })
         };
         let has_timers = settings.state_ttl.is_some()
             || operators().any(has_timers)

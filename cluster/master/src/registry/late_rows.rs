@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
+use rainstorm_core::wording::describe_time;
 use rainstorm_proto::monitor::{SplitWatermark, TableWatermark, TaskMeasures};
+use rainstorm_runtime::state::EventTimeStatus;
 
 /// The shortest time between two warnings about one job.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
@@ -71,14 +73,32 @@ pub fn explain(watermarks: &[TableWatermark]) -> Vec<String> {
 }
 
 fn time_of(split: &SplitWatermark) -> Option<String> {
-    let ms = split.watermark_ms?;
-    let time = chrono::DateTime::from_timestamp_millis(ms);
-    Some(
-        time.map_or_else(
-            || format!("{ms} ms"),
-            |it| it.format("%Y-%m-%d %H:%M:%S%.3f").to_string(),
+    split.watermark_ms.map(describe_time)
+}
+
+/// The advice that keeps further rows from being late.
+pub const REMEDY: &str =
+    "to accept such rows, delay the WATERMARK or add ALLOW LATENESS to the query";
+
+/// The remedy for a job that reads stored rows.
+pub const REMEDY_FOR_STORED: &str =
+    "to count every stored row, SET 'table.exec.source.hold-watermark' = 'true'";
+
+/// Returns the rest of a sentence whose subject is a result that lacks rows, or `None` if it lacks none.
+pub fn lacks(status: EventTimeStatus) -> Option<String> {
+    let part = |count: u64, one: &str, many: &str| {
+        (count > 0).then(|| format!("{count} {}", if count == 1 { one } else { many }))
+    };
+    let parts = [
+        part(status.late_rows, "late row", "late rows"),
+        part(
+            status.partly_late_rows,
+            "partly late row in some of its windows",
+            "partly late rows in some of their windows",
         ),
-    )
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| format!("lacks {}", parts.join(", and ")))
 }
 
 #[cfg(test)]

@@ -18,16 +18,15 @@ use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql_service::{
-    alignment_service, client_service, ingest_service, session_service, statement_service,
-    timeline_service, user_service, worker_service,
+    alignment_service, client_service, current_worker_service, ingest_service, session_service,
+    statement_service, timeline_service, user_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::service::InterceptorLayer;
-use tonic::service::Routes;
+use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::Server;
 
 use super::admission::admitted;
@@ -199,7 +198,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(statement_service))
         .add_optional_service(parts.current.clone().map(user_service))
         .add_optional_service(parts.current.clone().map(ingest_service))
-        .add_optional_service(parts.current.clone().map(worker_service))
+        .add_optional_service(parts.current.clone().map(current_worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.current.clone().map(timeline_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))

@@ -79,8 +79,9 @@ pub use self::answer::consolidate::Consolidator;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use self::compat::Fold;
 pub use self::grpc::{
-    Current, alignment_service, client_service, ingest_service, session_service, statement_service,
-    timeline_link, timeline_service, user_service, worker_service,
+    Current, alignment_service, client_service, current_worker_service, ingest_service,
+    session_service, statement_service, timeline_link, timeline_service, user_service,
+    worker_service,
 };
 pub use self::inference::FileInference;
 #[doc(hidden)]

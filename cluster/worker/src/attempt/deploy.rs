@@ -7,10 +7,10 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use object_store::path::Path;
 use rainstorm_core::connector::{Split, SplitState};
-use rainstorm_core::graph::{JobGraph, SinkTarget};
+use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
 use rainstorm_core::hash::key_groups_of;
 use rainstorm_core::memory::MemoryBudget;
-use rainstorm_core::{Error, JobId, Result, StageId};
+use rainstorm_core::{Error, JobId, OperatorId, Result, StageId};
 use rainstorm_jobs::codec::decode_graph;
 use rainstorm_proto::worker as proto;
 use rainstorm_runtime::state::StateSpool;
@@ -244,8 +244,8 @@ fn download(
     for task in placement.tasks_here() {
         let Some(stage) = graph.stages.get(task.stage.index()) else { continue };
         let groups = key_groups_of(task.subtask, stage.parallelism, graph.settings.key_groups);
-        for operator in &stage.chain {
-            selection.add(operator.id, groups.clone());
+        for id in owners_of_state(stage) {
+            selection.add(id, groups.clone());
         }
     }
     let store = Arc::clone(&config.state);
@@ -256,12 +256,16 @@ fn download(
     .shared()
 }
 
+fn owners_of_state(stage: &Stage) -> impl Iterator<Item = OperatorId> {
+    stage.source.iter().map(|source| source.id).chain(stage.chain.iter().map(|node| node.id))
+}
+
 /// Gives a task the state tables of its operators. They may contain rows of other subtasks, which
 /// the operators skip. Returns the state that is on disk.
 pub(crate) fn assign_state(task: &mut Task, state: &RestoredState) -> Option<Arc<StateSpool>> {
-    let chain = &task.graph.stage(task.id.stage).chain;
+    let stage = task.graph.stage(task.id.stage);
     for (operator, table) in &state.tables {
-        if chain.iter().any(|node| node.id == *operator) {
+        if owners_of_state(stage).any(|id| id == *operator) {
             task.state.entry(*operator).or_default().push(table.clone());
         }
     }

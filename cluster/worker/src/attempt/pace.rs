@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rainstorm_base::time::Instant;
-use rainstorm_proto::master::{Progress, ReportRequest};
+use rainstorm_proto::current::master::{Progress, ReportRequest};
 use rainstorm_proto::monitor::TaskMeasures;
 
 /// The interval between looks at progress that may be changing.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_core::{Error, ErrorKind, Result};
-use rainstorm_proto::master::report_request::Report;
-use rainstorm_proto::master::{
+use rainstorm_proto::current::master::report_request::Report;
+use rainstorm_proto::current::master::{
     FailedReport, FailureKind, FinishedReport, ReportRequest, SatisfiedReport, SnapshotReport,
 };
 use rainstorm_runtime::task::{TaskEvent, TaskId};
@@ -283,6 +283,7 @@ impl Reporter {
             attempt: Some(self.attempt.to_wire()),
             progress: Some(progress),
             tasks: self.attempt.measures(),
+            event_time: progress::event_time(self.attempt.graph(), self.attempt.metrics()),
             report,
         };
         let clock = &self.shared.config.connectors.clock;
@@ -292,7 +293,7 @@ impl Reporter {
         }
         let mut has_warned = false;
         loop {
-            match self.shared.master.report(request.clone()).await {
+            match self.shared.master.report_current(request.clone()).await {
                 Ok(()) => {
                     let is_replayable = |report: &Report| !matches!(report, Report::Snapshot(_));
                     self.replayable.extend(request.report.filter(is_replayable));

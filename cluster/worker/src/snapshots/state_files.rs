@@ -13,7 +13,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use rainstorm_runtime::state::file::{self, Selection};
-use rainstorm_runtime::state::{Merger, StateSpool, StateTables};
+use rainstorm_runtime::state::{Merger, StateSpool, StateTables, TaskList};
 
 /// The approximate in-memory size of the rows of one file, in bytes.
 pub(crate) const PART_BYTES: usize = 16 << 20;
@@ -136,10 +136,12 @@ pub(crate) async fn restore(
     const FILES_AT_ONCE: usize = 4;
     let (mut merger, mut live, mut bytes) = (Merger::default(), Vec::new(), 0);
     let mut spool = None;
+    let mut lists = Vec::new();
     for some in references.rchunks(FILES_AT_ONCE) {
         let files = some.iter().map(|reference| read(store, reference, selection));
         let tables = futures::future::try_join_all(files).await?.into_iter().flatten();
-        let tables = merger.older(tables.collect())?;
+        let mut tables = merger.older(tables.collect())?;
+        lists.extend(tables.extract_if(.., |(_, table)| TaskList::includes(table)));
         bytes += bytes_of(&tables);
         live.push(tables);
         let exceeded = budget.filter(|budget| bytes > budget.limit_bytes() / 4);
@@ -152,7 +154,7 @@ pub(crate) async fn restore(
             spool = Some(run_blocking(fill).await?);
         }
     }
-    let tables = live.into_iter().rev().flatten().collect();
+    let tables = live.into_iter().rev().flatten().chain(lists).collect();
     Ok(RestoredState { tables, spool: spool.map(Arc::new) })
 }
 

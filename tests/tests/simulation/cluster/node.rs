@@ -48,7 +48,7 @@ impl Node {
             .add_service(sql::client_service(current.clone()))
             .add_service(sql::session_service(current.clone()))
             .add_service(sql::statement_service(current.clone()))
-            .add_service(sql::worker_service(current.clone()))
+            .add_service(sql::current_worker_service(current.clone()))
             .add_service(sql::alignment_service(current.clone()))
             .add_service(sql::timeline_service(current));
         rainstorm_base::spawn(serve(services, self.listen(), drop));

@@ -14,6 +14,7 @@ const REMEMBERED_CHECKPOINTS: usize = 10;
 impl Job {
     /// Records that a checkpoint has been triggered.
     pub(crate) fn checkpoint_triggered(&self, epoch: Epoch, now: TimestampMs) {
+        self.status().note_trigger_after_reset(epoch);
         let checkpoints = &mut self.status().checkpoints;
         if checkpoints.back().is_some_and(|last| last.epoch == epoch.0) {
             return;

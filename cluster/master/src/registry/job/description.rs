@@ -5,8 +5,7 @@ use rainstorm_core::graph::Partitioning;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_proto::client;
 
-use super::{INTERRUPTED, Job};
-use super::{JobStatus, REMEMBERED_RESTARTS};
+use super::{INTERRUPTED, Job, JobStatus, REMEMBERED_RESTARTS};
 use crate::registry::late_rows;
 use crate::registry::sources::set_lags;
 
@@ -76,7 +75,11 @@ impl Job {
         let spilled_bytes = operators.map(|operator| operator.spilled_bytes).sum();
         client::Job {
             sources,
-            late_rows: progress.late_rows,
+            late_rows: status
+                .event_time
+                .total
+                .map_or(0, |total| total.late_rows)
+                .max(progress.late_rows),
             spilled_bytes: if state.is_end() { 0 } else { spilled_bytes },
             watermarks,
             id: self.id.as_str().to_owned(),

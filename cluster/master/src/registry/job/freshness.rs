@@ -70,6 +70,7 @@ impl Job {
     /// Records that a checkpoint was not stored, because it equals the last published one.
     pub(crate) fn checkpoint_unchanged(&self, epoch: Epoch) {
         let status = &mut *self.status();
+        status.note_unchanged_after_reset(epoch);
         // Its counts are those of the last one, and would otherwise be kept until the next commit.
         status.source_counts.commit(epoch.0);
         let as_of_ms = status.as_of_ms(epoch);

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod description;
+mod event_time;
 mod freshness;
 mod input_warnings;
 mod obstacles;
@@ -11,7 +12,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::sync::lock;
-use rainstorm_base::time::{Instant, TimestampMs};
+use rainstorm_base::time::TimestampMs;
 use rainstorm_core::{Attempt, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_formats::notes::InputNotes;
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
@@ -23,7 +24,7 @@ use rainstorm_runtime::state::Counts;
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::freshness::Freshness;
-use super::late_rows::{self, LateRowWarnings};
+use super::late_rows::LateRowWarnings;
 use super::scale::Scalable;
 use super::source_counts::SourceLedger;
 use super::sources::SourceStatus;
@@ -114,6 +115,7 @@ struct JobStatus {
     checkpoints: VecDeque<client::Checkpoint>,
     late_row_warnings: LateRowWarnings,
     untimed_row_warnings: LateRowWarnings,
+    event_time: event_time::EventTimes,
 }
 
 impl JobStatus {
@@ -322,6 +324,7 @@ impl Job {
         (status.slots, status.counts) = (slots, counts);
         if status.attempt.replace(attempt) != Some(attempt) {
             status.progress.clear();
+            status.event_time.by_worker.clear();
             status.tasks.clear();
             status.obstacle = None;
             status.source_counts = SourceLedger::starting_at(status.source_counts.committed());
@@ -394,21 +397,6 @@ impl Job {
     /// Returns the graph that was deployed last.
     pub fn graph(&self) -> Option<SharedGraph> {
         self.status().graph.clone()
-    }
-
-    /// Logs a warning if more rows were dropped for being late or having no event time, unless it
-    /// has just done so.
-    pub(crate) fn warn_of_late_rows(&self, now: Instant) {
-        let client::Progress { late_rows, untimed_rows, .. } = self.progress();
-        let mut status = self.status();
-        if status.untimed_row_warnings.is_due(untimed_rows, now) {
-            tracing::warn!(job_id = %self.id, untimed_rows, "rows whose event time is NULL are dropped");
-        }
-        if status.late_row_warnings.is_due(late_rows, now) {
-            let mut text = vec!["late rows are dropped".to_owned()];
-            text.extend(late_rows::explain(&late_rows::by_table(status.tasks.values())));
-            tracing::warn!(job_id = %self.id, late_rows, "{}", text.join("; "));
-        }
     }
 
     /// Returns the latest metrics of each task.

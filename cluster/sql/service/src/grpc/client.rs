@@ -103,9 +103,17 @@ impl ClientService for ClientApi {
         &self,
         request: Request<ListJobsRequest>,
     ) -> Result<Response<ListJobsReply>, Status> {
-        let ListJobsRequest { name, with_tasks } = request.into_inner();
+        let ListJobsRequest { mut name, with_tasks } = request.into_inner();
         let all = &leader(&self.0)?.coordinator.jobs;
         let mut jobs = if with_tasks { all.list_with_tasks() } else { all.list() };
+        if !name.is_empty()
+            && !jobs.iter().any(|job| job.id == name || job.name == name)
+            && let Ok(snapshot) = leader(&self.0)?.scripts.planner.catalog.snapshot().await
+            && let Some(record) =
+                snapshot.catalog.exact_table(&name).and_then(|view| view.materialization())
+        {
+            name = record.build_name(record.build);
+        }
         jobs.retain(|job| name.is_empty() || job.id == name || job.name == name);
         let left_out = leave_out(&mut jobs, JOBS_BYTES);
         Ok(Response::new(ListJobsReply { jobs, left_out }))

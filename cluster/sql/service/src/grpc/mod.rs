@@ -14,6 +14,7 @@ use std::sync::Arc;
 use rainstorm_master::service::WorkerService;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_server::ClientServer;
+use rainstorm_proto::current::master::master_server::MasterServer as CurrentMasterServer;
 use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::master::timeline_server::TimelineServer;
@@ -70,6 +71,14 @@ pub fn ingest_service(current: Current) -> IngestServer<IngestApi> {
 /// Returns the service that receives the workers' reports.
 pub fn worker_service(current: Current) -> MasterServer<WorkerService> {
     MasterServer::new(WorkerService::new(move || Ok(leader(&current)?.coordinator.clone())))
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Like [`worker_service`], with the fields that the released messages lack.
+#[doc(hidden)]
+pub fn current_worker_service(current: Current) -> CurrentMasterServer<WorkerService> {
+    CurrentMasterServer::new(WorkerService::new(move || Ok(leader(&current)?.coordinator.clone())))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
