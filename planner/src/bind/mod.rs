@@ -74,7 +74,7 @@ use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
-use self::window_table::{NamesTaken, RENAMED_COLUMNS};
+use self::window_table::{NamesTaken, RENAMED_COLUMNS, emit};
 use crate::coerce::decimals::DecimalOperations;
 use crate::context::QueryContext;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
@@ -124,6 +124,7 @@ pub(crate) fn bind_scanning(
 
 /// Applies the rules that need the whole plan of a query, with its views inlined.
 fn finish(context: QueryContext<'_>, plan: LogicalPlan) -> Result<LogicalPlan> {
+    let plan = emit::apply_settings(plan, &context.session.settings)?;
     changelog::window_changelog_lines(ties::break_ties(plan, context)?, context.functions)
 }
 
@@ -264,6 +265,7 @@ impl<'a> Binder<'a> {
 
     /// Binds a query whose group windows give their columns these names.
     fn query_with(&self, mut query: Query, names: group_window::Names) -> Result<LogicalPlan> {
+        let emit_clause = emit::take_clause(&mut query)?;
         // First, so that no other step reads them with the query's semantics.
         self.pinned.extract(self.context, &mut query);
         values::move_subqueries(&mut query);
@@ -282,8 +284,11 @@ impl<'a> Binder<'a> {
         self.staged.stage(self.context, &mut query);
         let statement = Statement::Query(Box::new(query));
         let mut plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
+        let is_outermost = self.open_views.borrow().is_empty();
+        if let Some(clause) = emit_clause {
+            plan = emit::apply_clause(plan, clause, is_outermost)?;
+        }
         if has_distinct_on {
-            let is_outermost = self.open_views.borrow().is_empty();
             plan = distinct_on::rewrite(plan, is_outermost, self.context.functions)?;
         }
         Ok(plan)

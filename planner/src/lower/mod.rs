@@ -40,9 +40,10 @@ use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
 use crate::rejects::Rejects;
+use crate::settings::Settings;
 use crate::stream::{
     ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
-    TimeFilter, TopN, Watermark, WindowPart, WindowTable, derive, node_of, unaliased,
+    TimeFilter, TopN, Watermark, WindowTable, WithoutWatermark, derive, node_of, unaliased,
 };
 
 /// Lowers one or more plans into a single job graph.
@@ -68,6 +69,8 @@ pub(crate) struct Lowering<'a> {
     rejects: &'a Rejects,
     settings: &'a JobSettings,
     version: SemanticsVersion,
+    /// Whether sources hold their watermarks until the stored rows are read. By default, those of a view do.
+    holds_watermark: Option<bool>,
     parallelism: usize,
     /// The kind of output that the current query must produce.
     results: Results,
@@ -108,7 +111,7 @@ impl<'a> Lowering<'a> {
         plans: impl IntoIterator<Item = &'b LogicalPlan>,
         rejects: &'a Rejects,
         settings: &'a JobSettings,
-        version: SemanticsVersion,
+        session: &Settings,
         parallelism: usize,
     ) -> Result<Self> {
         let plans: Vec<_> = plans.into_iter().collect();
@@ -125,7 +128,8 @@ impl<'a> Lowering<'a> {
             errors: None,
             reads_stream: false,
             settings,
-            version,
+            version: session.semantics().version,
+            holds_watermark: session.holds_watermark(),
             parallelism,
             results: Results::Changes,
             longer_ttl: None,
@@ -292,7 +296,11 @@ impl<'a> Lowering<'a> {
             return self.changelog_lines(node, input);
         }
         if let Some(table) = node_of::<WindowTable>(plan) {
-            return self.window_table(table, input);
+            return self.window_table(table, node, input);
+        }
+        if node_of::<WithoutWatermark>(plan).is_some() {
+            let rows = self.lower(input)?.assign_windows(&mut self.flow)?;
+            return Ok(self.without_watermark(rows));
         }
         if let Some(session) = node_of::<SessionTable>(plan) {
             return self.session(session, node, input);
@@ -392,30 +400,6 @@ impl<'a> Lowering<'a> {
             let spec = OperatorSpec::Filter(Arc::clone(&predicate));
             *node = self.flow.chain(*node, spec, schema, Some);
         }
-        Ok(input)
-    }
-
-    fn window_table(&mut self, table: &WindowTable, below: &Derived<'_>) -> Result<Relation> {
-        let mut input = self.lower(below)?.assign_windows(&mut self.flow)?;
-        let time = match &table.time {
-            Some(Expr::Column(column)) => {
-                input.node_column(table.input.schema().index_of_column(column)?)
-            }
-            Some(other) => return internal_err!("event time {other} is not a column"),
-            None => None,
-        };
-        // A table's own rows lack a watermark only if it was dropped as unused.
-        let stays_open = below.properties.keeps_windows_open() && below.has_unbounded_state();
-        if time.is_some() && !below.properties.bounded && stays_open {
-            self.warn(format!(
-                "no watermark advances {}: its windows are updated and never close",
-                table.window
-            ));
-        }
-        let zone = table.zone();
-        let time = time.map(|time| input.local_time(&mut self.flow, time, zone)).transpose()?;
-        input.columns.extend(WindowPart::ALL.map(Slot::Window));
-        input.pending = Some(PendingWindow { window: table.window, time, zone });
         Ok(input)
     }
 

@@ -219,7 +219,12 @@ fn parse_tokens(
         (parsed, parser.parser.into_tokens())
     };
     let parse = |tokens| {
-        let (parsed, tokens) = parse(tokens);
+        let (mut parsed, mut tokens) = parse(tokens);
+        if parsed.is_err()
+            && let Some(rewritten) = tokens::with_emit_clauses(&tokens)?
+        {
+            (parsed, tokens) = parse(rewritten);
+        }
         let statement = parsed.or_else(|error| {
             let retried =
                 tokens::with_parenthesized_values(&tokens).and_then(|it| parse(it).0.ok());

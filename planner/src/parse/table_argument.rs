@@ -53,8 +53,9 @@ fn parse_partition(parser: &mut Parser, table: Expr) -> Result<Expr, ParserError
     parser.expect_keywords(&[Keyword::PARTITION, Keyword::BY])?;
     let is_listed = parser.consume_token(&Token::LParen);
     let mut parts = vec![table, Expr::Identifier(parser.parse_identifier()?)];
-    // The next argument is a call, DESCRIPTOR(…), or has a name.
+    // The next argument is DESCRIPTOR(…), has a name, or is the time column before the gap.
     while !matches!(parser.peek_nth_token(2).token, Token::LParen | Token::RArrow)
+        && (is_listed || !gap_follows_next(parser))
         && parser.consume_token(&Token::Comma)
     {
         parts.push(Expr::Identifier(parser.parse_identifier()?));
@@ -63,4 +64,9 @@ fn parse_partition(parser: &mut Parser, table: Expr) -> Result<Expr, ParserError
         parser.expect_token(&Token::RParen)?;
     }
     Ok(Expr::Prefixed { prefix: Ident::new(PARTITION), value: Box::new(Expr::Tuple(parts)) })
+}
+
+fn gap_follows_next(parser: &Parser) -> bool {
+    super::tokens::is_word(parser.peek_nth_token_ref(3), "INTERVAL")
+        && parser.peek_nth_token_ref(4).token != Token::Comma
 }

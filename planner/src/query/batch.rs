@@ -20,6 +20,7 @@ use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
+use super::batch_windows::expand_windows;
 use super::{arrival, constants, effects};
 use crate::context::QueryContext;
 use crate::diagnose::from_datafusion_in;
@@ -34,7 +35,8 @@ use crate::rewrite::{
     optimize_batch,
 };
 use crate::stream::{
-    AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
+    AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable,
+    WithoutWatermark, node_of,
 };
 use crate::visit::Rewrite;
 use crate::walk::{any_node, is_subquery};
@@ -51,7 +53,7 @@ pub(crate) struct BatchPlan {
 /// The reason why the batch engine cannot run a query.
 #[derive(Debug)]
 pub(super) enum BatchError {
-    /// The query needs a feature of the streaming engine, such as a window.
+    /// The query needs a feature of the streaming engine, such as processing time.
     StreamingOnly(SqlErrors),
     /// The query is invalid, or unsupported for another reason.
     Other(SqlErrors),
@@ -89,6 +91,7 @@ impl BatchPlan {
         query: &Query,
     ) -> Result<Self, BatchError> {
         let diagnose = |error: DataFusionError| from_datafusion_in(&error, query);
+        let plan = expand_windows(plan, context).map_err(diagnose)?;
         refuse_streaming(&plan)
             .and_then(|()| refuse_second_reading(&plan))
             .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
@@ -137,7 +140,9 @@ impl BatchPlan {
 /// arrival order either, so aggregates that depend on one get an explicit order.
 pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     let without = plan.rewrite_up(|node| {
-        let watermarked = node_of::<Watermark>(&node).map(|watermark| &watermark.input);
+        let watermarked = node_of::<Watermark>(&node)
+            .map(|watermark| &watermark.input)
+            .or_else(|| node_of::<WithoutWatermark>(&node).map(|hidden| &hidden.input));
         Ok(match watermarked.or_else(|| node_of::<StateTtl>(&node).map(|hint| &hint.input)) {
             Some(input) => Transformed::yes(input.clone()),
             None => Transformed::no(node),
@@ -320,9 +325,10 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     plan.walk_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some_and(|it| it.time != AsOf::Condition) {
             "a join FOR SYSTEM_TIME AS OF"
-        } else if node_of::<WindowTable>(node).is_some() || node_of::<SessionTable>(node).is_some()
-        {
-            "a windowing function"
+        } else if node_of::<WindowTable>(node).is_some() {
+            "a window of processing time"
+        } else if node_of::<SessionTable>(node).is_some() {
+            "SESSION over a changelog with a watermark"
         } else if node_of::<Recognize>(node).is_some() {
             "MATCH_RECOGNIZE"
         } else if let LogicalPlan::TableScan(scan) = node

@@ -98,10 +98,9 @@ fn job(
     let settings = &context.session.settings;
     let (job_settings, parallelism) =
         (settings.job_settings(), settings.parallelism().unwrap_or(1));
-    let mut lowering =
-        Lowering::new([&plan], rejects, &job_settings, context.semantics().version, parallelism)?
-            .taking(share)
-            .for_view(settings.is_view());
+    let mut lowering = Lowering::new([&plan], rejects, &job_settings, settings, parallelism)?
+        .taking(share)
+        .for_view(settings.is_view());
     let (changelog, upsert_key) = lowering.select(&plan, (Results::Final, first_rows))?;
     let (graph, bounded, warnings) = lowering.finish()?;
     if !bounded {

@@ -378,16 +378,10 @@ pub(super) fn job(
     for insert in inserts {
         rejects.extend(&insert.rejects);
     }
-    let lowering = Lowering::new(
-        plans.clone(),
-        &rejects,
-        &job_settings,
-        settings.semantics().version,
-        parallelism,
-    )
-    .map_err(of_job)?
-    .for_view(settings.is_view())
-    .collecting(settings.error_collection());
+    let lowering = Lowering::new(plans.clone(), &rejects, &job_settings, settings, parallelism)
+        .map_err(of_job)?
+        .for_view(settings.is_view())
+        .collecting(settings.error_collection());
     let mut lowering =
         lowering.taking(share).with_empty_aggregates(settings.emits_empty_aggregates());
     for insert in inserts {

@@ -3,6 +3,7 @@
 mod arrival;
 mod assign;
 mod batch;
+mod batch_windows;
 mod constants;
 mod cursors;
 mod effects;
@@ -259,7 +260,7 @@ fn select_job(
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
         let mut lowering =
-            Lowering::new([&plan], rejects, &settings, context.semantics().version, parallelism)?
+            Lowering::new([&plan], rejects, &settings, &context.session.settings, parallelism)?
                 .taking(share)
                 .for_view(context.session.settings.is_view());
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;

@@ -18,8 +18,8 @@ use crate::lower::Coverage;
 use crate::python::called_functions;
 use crate::settings::RuntimeMode;
 use crate::stream::{
-    AsOf, Pinned, Recognize, Results, TemporalTable, Watermark, derive, goes_by_arrival, node_of,
-    unaliased,
+    AsOf, EmitPolicy, Pinned, Recognize, Results, SessionTable, TemporalTable, Watermark, derive,
+    goes_by_arrival, node_of, unaliased,
 };
 use crate::walk::any_part;
 
@@ -47,6 +47,8 @@ pub(super) struct Inputs {
     /// Whether the query has a pattern, a Python function or a source of changes, which the batch engine lacks.
     needs_streaming: bool,
     calls_python: bool,
+    /// Whether the query has windows. Only streaming drops their late rows.
+    has_windows: bool,
     /// Whether it has a table or a function of the catalog, which only the batch engine on the leader runs.
     pub(super) needs_leader: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
@@ -69,6 +71,7 @@ impl Inputs {
             needs_streaming: false,
             calls_python: !called_functions(plan)?.is_empty(),
             needs_leader: false,
+            has_windows: false,
             ordered_calls: Vec::new(),
             with_dead_letters: None,
         };
@@ -77,6 +80,9 @@ impl Inputs {
                 node_of::<TemporalTable>(node).is_some_and(|it| it.time == AsOf::Condition);
             inputs.suits_batch |= is_as_of || suits_batch(node)?;
             inputs.needs_streaming |= node_of::<Recognize>(node).is_some();
+            inputs.needs_streaming |=
+                node_of::<SessionTable>(node).is_some_and(|table| table.is_of_lines);
+            inputs.has_windows |= EmitPolicy::of(node).is_some();
             inputs.needs_leader |= uses_catalog(node)?;
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
@@ -186,11 +192,12 @@ pub(super) fn choose<S, B>(
             })
         }
         // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
-        (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
-        {
-            Ok(streamed) => Ok(batch().map_or(Planned::Stream(streamed), Planned::Batch)),
-            Err(refused) => Err(with_way_out(refused, inputs, batch)),
-        },
+        (RuntimeMode::Streaming, None) if inputs.picks_by_position() && !inputs.has_windows => {
+            match stream(Coverage::All) {
+                Ok(streamed) => Ok(batch().map_or(Planned::Stream(streamed), Planned::Batch)),
+                Err(refused) => Err(with_way_out(refused, inputs, batch)),
+            }
+        }
         (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => stream(Coverage::All)
             .map(Planned::Stream)
             .map_err(|refused| with_way_out(refused, inputs, batch)),
@@ -201,6 +208,12 @@ pub(super) fn choose<S, B>(
             Err(unsupported(Span::empty(), message).with_help(help).into())
         }
         (RuntimeMode::Batch, None) => Ok(Planned::Batch(batch()?)),
+        (RuntimeMode::Automatic, None) if inputs.has_windows => match stream(Coverage::All) {
+            Err(refused) if is_unsupported(&refused) => {
+                batch().map(Planned::Batch).map_err(|other| with_other_reason(refused, &other))
+            }
+            planned => planned.map(Planned::Stream),
+        },
         (RuntimeMode::Automatic, None) if prefers_batch => match batch().map_err(SqlErrors::from) {
             Err(refused) if is_unsupported(&refused) => {
                 stream(Coverage::All).map(Planned::Stream).map_err(|_| refused)

@@ -15,6 +15,7 @@ use super::flink_functions::refuse_table_function;
 use super::postgres::is_known;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::json::as_keywords;
+use crate::syntax::emit::EmitClause;
 use crate::visit::visit;
 
 /// Returns an error for each unsupported construct in a statement.
@@ -129,7 +130,9 @@ impl Visitor for Refusals<'_> {
             let help = "it can be in the WITH clause at the very start of a SELECT, INSERT, UPDATE or DELETE";
             self.add_with_help(query.span(), "INSERT, UPDATE or DELETE inside a query", help);
         }
-        if !query.locks.is_empty() || query.for_clause.is_some() {
+        if !query.locks.is_empty()
+            || (query.for_clause.is_some() && EmitClause::of(query).is_none())
+        {
             let help = "in the dialect postgres, a plain SELECT of one table can lock its rows";
             self.add_with_help(query.body.span(), "SELECT … FOR", help);
         }

@@ -9,7 +9,7 @@ use rainstorm_catalog::CatalogTable;
 use rainstorm_core::traverse::Traverse as _;
 
 use crate::inspect::narrowed;
-use crate::stream::{Watermark, WindowTable, node_of};
+use crate::stream::{Watermark, WindowTable, WithoutWatermark, node_of};
 
 /// Narrows the scan below a projection or an aggregation, which hides the scan's other columns.
 pub(crate) fn prune_nested_fields(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -42,6 +42,7 @@ fn passes_columns(plan: &LogicalPlan) -> bool {
     matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Limit(_))
         || node_of::<Watermark>(plan).is_some()
         || node_of::<WindowTable>(plan).is_some()
+        || node_of::<WithoutWatermark>(plan).is_some()
 }
 
 fn of_scan(scan: TableScan, used: &[Expr]) -> Result<Transformed<LogicalPlan>> {

@@ -40,7 +40,6 @@ const PROCESSES: &str = "nodes are configured by their own options";
 const SHOWN: &str = "--format controls how rows are shown";
 const RESTORED: &str = "pass --restore when you start the job";
 const RESTART_DELAYS: &str = "restart delays have no jitter";
-const EARLY: &str = "a window emits its result once, when it closes";
 
 /// All such settings. If one key is a prefix of another, the longer one must come first.
 pub(super) static KEYS: &[FlinkKey] = &[
@@ -98,9 +97,8 @@ pub(super) static KEYS: &[FlinkKey] = &[
     any("table.exec.async-lookup", OPERATORS),
     any("table.exec.async-scalar", OPERATORS),
     any("table.exec.deduplicate", BATCHED),
-    only("table.exec.emit.allow-lateness", &["0", "0 ms", "0 s"], EARLY, "late rows are dropped"),
-    only("table.exec.emit.early-fire.enabled", &["false"], EARLY, EARLY),
-    only("table.exec.emit.late-fire.enabled", &["false"], EARLY, EARLY),
+    any("table.exec.emit.early-fire.delay", BATCHED),
+    any("table.exec.emit.late-fire.delay", BATCHED),
     only(
         "table.exec.legacy-cast-behaviour",
         &["DISABLED"],

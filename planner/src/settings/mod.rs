@@ -7,6 +7,7 @@ mod checkpoints;
 mod flink;
 mod keys;
 mod prepared;
+mod time;
 mod timeline;
 mod transaction;
 mod view;
@@ -27,10 +28,10 @@ use sqlparser::tokenizer::Span;
 pub use self::keys::PARALLELISM_MAX;
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
-    CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF, KEYS, Key,
-    Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
-    RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
-    STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
+    CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, INITIAL_BACKOFF, KEYS, Key, Kind,
+    MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY, RATE_FAILURES,
+    RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL, STATEMENT_TIMEOUT,
+    STAYS_OPEN, TIME_ZONE, UNSET,
 };
 pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, ROLE_SETTING, SEARCH_PATH};
 pub(crate) use self::timeline::{Cursors, LogRows};
@@ -79,6 +80,8 @@ pub struct Settings {
     pub(crate) cursors: Cursors,
     /// The rows that this query reads of its `http` tables.
     pub(crate) log_rows: LogRows,
+    /// If set, a batch query has only the windows that have fired at this watermark.
+    pub(crate) fired_at: Option<rainstorm_core::time::TimestampMs>,
     /// The text of each PREPARE, by the name that it defines.
     pub(crate) prepared: imbl::OrdMap<String, String>,
 }
@@ -355,7 +358,7 @@ impl Settings {
     pub fn job_settings(&self) -> JobSettings {
         JobSettings {
             checkpoint_interval: self.duration(CHECKPOINT_INTERVAL),
-            idle_timeout: self.duration(IDLE_TIMEOUT),
+            idle_timeout: self.duration(keys::time::IDLE_TIMEOUT.name),
             buffer_timeout: self.duration(BUFFER_TIMEOUT).unwrap_or_default(),
             memory_budget_bytes: parse_memory(self.value(MEMORY_BUDGET))
                 .map_or(NO_JOB_LIMIT, |bytes| bytes as usize),

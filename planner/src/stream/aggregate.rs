@@ -6,6 +6,7 @@
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet};
 use rainstorm_core::graph::{ChangelogMode, Emit};
 
+use super::Firing;
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowPart,
 };
@@ -27,13 +28,11 @@ impl GroupWindow {
     }
 
     fn among(groups: &[Option<usize>], input: &Properties) -> Option<Self> {
-        if input.changes == ChangelogMode::Retract {
-            return None;
-        }
         let windows: Vec<Option<(WindowPart, RowWindow)>> =
             groups.iter().map(|group| input.times[(*group)?]?.window()).collect();
         let mut candidates: Vec<RowWindow> =
             windows.iter().flatten().map(|(_, window)| *window).collect();
+        candidates.retain(|window| window.kind.firing.closes(input.changes));
         candidates.sort_by_key(|window| window.number);
         candidates.into_iter().find_map(|window| {
             let part = |found: &Option<(WindowPart, RowWindow)>| {
@@ -100,7 +99,7 @@ fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: E
         groups.iter().map(|group| input.times[(*group)?]).collect();
     times.resize(columns, None);
     if let Some(GroupWindow { window, .. }) = GroupWindow::among(groups, input) {
-        return Properties {
+        let mut known = Properties {
             changes: ChangelogMode::AppendOnly,
             upsert_keys: vec![(0..groups.len()).collect()],
             times: times_of_window(times, window, input),
@@ -108,11 +107,21 @@ fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: E
             state: State::OpenWindows,
             ..input.clone()
         };
+        if let Some(updates) = window.kind.firing.updates() {
+            known.changes = ChangelogMode::Retract;
+            known.times.iter_mut().flatten().for_each(|time| *time = time.updating());
+            if let OutputWatermark::Passes(domain) = known.watermark
+                && updates.lateness_ms > 0
+            {
+                known.watermark = OutputWatermark::Delayed(domain);
+            }
+        }
+        return known;
     }
     // A row that changes a group has the group's time, which is above the watermark.
-    times.iter_mut().filter(|time| **time == Some(TimeColumn::Processing)).for_each(|time| {
-        *time = None;
-    });
+    for time in &mut times {
+        time.take_if(|time| *time == TimeColumn::Processing || time.firing() != Firing::Once);
+    }
     let held = input.watermark.domain().map_or(OutputWatermark::None, OutputWatermark::HeldToEnd);
     Properties {
         changes: match emit {

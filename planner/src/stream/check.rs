@@ -26,6 +26,7 @@ pub(crate) fn check(root: &Derived<'_>) -> Result<()> {
         awaited_watermark(node)?;
         window_time(node)?;
         values_of_updates(node)?;
+        super::emit::check(node, root)?;
         match (node.plan, node.inputs.as_slice()) {
             (LogicalPlan::Join(join), [left, right]) => {
                 of_join(join, &left.properties, &right.properties)
@@ -42,7 +43,7 @@ fn each(node: &Derived<'_>, look: &mut impl FnMut(&Derived<'_>) -> Result<()>) -
     look(node)
 }
 
-fn refuse(message: String, help: &str) -> Result<()> {
+pub(super) fn refuse(message: String, help: &str) -> Result<()> {
     Err(fail(unsupported(Span::empty(), message).with_help(help)))
 }
 

@@ -13,6 +13,7 @@ mod changes;
 mod check;
 mod conjuncts;
 mod deduplication;
+mod emit;
 mod interval;
 mod join;
 mod nodes;
@@ -27,6 +28,7 @@ mod state_ttl;
 mod temporal;
 mod time_filter;
 mod top_n;
+mod without_watermark;
 
 use datafusion::common::Column;
 use datafusion::error::Result;
@@ -39,6 +41,7 @@ pub(crate) use changes::{ChangelogLines, ChangelogNormalize, Normalization};
 pub(crate) use check::check;
 pub(crate) use conjuncts::{AsOfCondition, Comparison, conjuncts};
 pub(crate) use deduplication::waits_above_deduplication;
+pub(crate) use emit::{EmitPolicy, Firing};
 pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, conditions, is_lookup};
 pub(crate) use nodes::{
@@ -57,6 +60,7 @@ pub(crate) use state_ttl::StateTtl;
 pub(crate) use temporal::{TemporalJoin, VersionChoice, is_temporal_sort};
 pub(crate) use time_filter::TimeFilter;
 pub(crate) use top_n::{TopN, rank_bound};
+pub(crate) use without_watermark::WithoutWatermark;
 
 use rainstorm_catalog::CatalogTable;
 
@@ -89,6 +93,7 @@ impl Derived<'_> {
             plan if node_of::<WindowTable>(plan).is_some_and(|table| table.time.is_none()) => {
                 vec![false]
             }
+            plan if node_of::<WithoutWatermark>(plan).is_some() => vec![false],
             _ => vec![awaited; self.inputs.len()],
         }
     }

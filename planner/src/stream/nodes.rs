@@ -31,7 +31,7 @@ use super::session::SessionTable;
 use super::state_ttl::StateTtl;
 use super::time_filter::TimeFilter;
 use super::top_n::TopN;
-use super::{Recognize, TemporalJoin, TemporalTable};
+use super::{EmitPolicy, Firing, Recognize, TemporalJoin, TemporalTable, WithoutWatermark};
 
 /// The columns that a windowing table function adds.
 pub(crate) const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -56,6 +56,7 @@ pub(crate) struct WindowTable {
     pub(crate) time: Option<Expr>,
     /// The zone that aligns the windows if the time is an instant. Without one, no time is.
     pub(crate) session_zone: Option<Zone>,
+    pub(crate) emit: EmitPolicy,
     schema: DFSchemaRef,
 }
 
@@ -140,6 +141,7 @@ macro_rules! known_nodes {
 
 known_nodes!(
     Watermark,
+    WithoutWatermark,
     WindowTable,
     SessionTable,
     TemporalTable,
@@ -233,7 +235,12 @@ impl WindowTable {
     ) -> Result<Self> {
         let zone = zone_of_windows(time.as_ref(), input.schema(), session_zone);
         let schema = with_window_columns(input.schema(), zone.is_some())?;
-        Ok(Self { input, window, time, session_zone, schema })
+        Ok(Self { input, window, time, session_zone, emit: EmitPolicy::Unspecified, schema })
+    }
+
+    /// Returns the same windows with another EMIT policy.
+    pub(crate) fn emitting(self, emit: EmitPolicy) -> Self {
+        Self { emit, ..self }
     }
 
     /// Returns the zone of the windows, or `None` if the time is a plain TIMESTAMP.
@@ -282,7 +289,8 @@ impl Node for WindowTable {
         };
         // A row is emitted once per window.
         let mut known = Properties { upsert_keys: Vec::new(), ..input.passed() };
-        if self.time.is_some() && input.keeps_windows_open() {
+        let is_updating = time.is_some_and(|time| time.firing() == Firing::Updating);
+        if self.time.is_some() && input.keeps_windows_open() && !is_updating {
             known.times.extend(WindowPart::ALL.map(|_| None));
             return Ok(known);
         }
@@ -298,7 +306,9 @@ impl Node for WindowTable {
         };
         let over = time.and_then(TimeColumn::window).map(|(_, window)| window.number);
         let zone = self.zone().unwrap_or(Zone::UTC);
-        let kind = WindowKind { window: WindowShape::Aligned(self.window), domain, zone };
+        let requested = self.emit.updates().map_or(Firing::Once, Firing::Requested);
+        let firing = if is_updating { Firing::Updating } else { requested };
+        let kind = WindowKind { window: WindowShape::Aligned(self.window), domain, zone, firing };
         let window = RowWindow { kind, number: input.next_window(), over };
         known.times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
         Ok(known)
@@ -322,11 +332,13 @@ impl UserDefinedLogicalNodeCore for WindowTable {
             Some(time) => write!(f, " of {time}")?,
             None => write!(f, " of processing time")?,
         }
-        write_zone(self.zone(), f)
+        write_zone(self.zone(), f)?;
+        self.emit.explain(f)
     }
 
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         Self::try_new(one(inputs)?, self.window, exprs.into_iter().next(), self.session_zone)
+            .map(|table| table.emitting(self.emit))
     }
 
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {

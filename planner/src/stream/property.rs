@@ -3,6 +3,8 @@
 use rainstorm_core::graph::{ChangelogMode, Window};
 use rainstorm_core::time::Zone;
 
+use super::Firing;
+
 /// One of the three columns of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WindowPart {
@@ -51,6 +53,7 @@ pub(crate) struct WindowKind {
     pub(crate) domain: TimeDomain,
     /// The zone whose local times the bounds are. It is UTC for windows over a plain TIMESTAMP.
     pub(crate) zone: Zone,
+    pub(crate) firing: Firing,
 }
 
 impl WindowKind {
@@ -129,6 +132,19 @@ impl TimeColumn {
             Self::Window(part, window) => Some((part, window)),
             Self::Event | Self::Processing | Self::Nested(_) => None,
         }
+    }
+
+    /// Returns how the window of this column fires. It is `Once` for any other column.
+    pub(super) fn firing(self) -> Firing {
+        self.window().map_or(Firing::Once, |(_, window)| window.kind.firing)
+    }
+
+    /// Returns the attribute in the output of an operator that updates windows.
+    pub(super) fn updating(mut self) -> Self {
+        if let Self::Window(_, window) = &mut self {
+            window.kind.firing = Firing::Updating;
+        }
+        self
     }
 
     /// Returns the zone of the watermark that the column is compared with. Only window bounds are

@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use datafusion::common::{DFSchemaRef, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
-use rainstorm_core::graph::Window;
+use rainstorm_core::graph::{ChangelogMode, Window};
 use rainstorm_core::time::Zone;
 use rainstorm_core::wording::describe_ms;
 
@@ -19,6 +19,7 @@ use super::property::{
     WindowPart, WindowShape,
 };
 use super::rules::{column_of, only};
+use super::{EmitPolicy, Firing};
 use crate::inspect::internal_name;
 
 /// The name of the last column of sessions over a changelog: the time at which the session fired.
@@ -35,6 +36,7 @@ pub(crate) struct SessionTable {
     pub(crate) gap_ms: i64,
     /// Whether the input is the lines of a changelog, with the row kind as the last column.
     pub(crate) is_of_lines: bool,
+    pub(crate) emit: EmitPolicy,
     /// The zone in whose local time gaps are measured if the time is an instant.
     session_zone: Option<Zone>,
     schema: DFSchemaRef,
@@ -50,7 +52,21 @@ impl SessionTable {
     ) -> Result<Self> {
         let zone = zone_of_windows(Some(&time), input.schema(), session_zone);
         let schema = with_window_columns(input.schema(), zone.is_some())?;
-        Ok(Self { input, keys, time, gap_ms, is_of_lines: false, session_zone, schema })
+        Ok(Self {
+            input,
+            keys,
+            time,
+            gap_ms,
+            is_of_lines: false,
+            emit: EmitPolicy::Unspecified,
+            session_zone,
+            schema,
+        })
+    }
+
+    /// Returns the same windows with another EMIT policy.
+    pub(crate) fn emitting(self, emit: EmitPolicy) -> Self {
+        Self { emit, ..self }
     }
 
     /// Returns the zone of the sessions, or `None` if the time is a plain TIMESTAMP.
@@ -77,8 +93,16 @@ impl Node for SessionTable {
         let time = column_of(&self.time, self.input.schema()).and_then(|time| input.times[time]);
         let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event);
         let zone = self.zone().unwrap_or(Zone::UTC);
-        let kind =
-            WindowKind { window: WindowShape::Session { gap_ms: self.gap_ms }, domain, zone };
+        let (firing, changes) = match self.emit.updates() {
+            Some(_) => (Firing::Updating, ChangelogMode::Retract),
+            None => (Firing::Once, input.changes),
+        };
+        let kind = WindowKind {
+            window: WindowShape::Session { gap_ms: self.gap_ms },
+            domain,
+            zone,
+            firing,
+        };
         let window = RowWindow { kind, number: input.next_window(), over: None };
         // Rows are held until their session closes, so other times fall behind the watermark.
         let mut times = vec![None; input.times.len()];
@@ -94,7 +118,14 @@ impl Node for SessionTable {
         }
         let watermark =
             input.watermark.domain().map_or(OutputWatermark::None, OutputWatermark::Delayed);
-        Ok(Properties { times, watermark, waits: true, state: State::OpenWindows, ..input.clone() })
+        Ok(Properties {
+            changes,
+            times,
+            watermark,
+            waits: true,
+            state: State::OpenWindows,
+            ..input.clone()
+        })
     }
 }
 
@@ -118,6 +149,7 @@ impl UserDefinedLogicalNodeCore for SessionTable {
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Session({}) of {}", describe_ms(self.gap_ms), self.time)?;
         write_zone(self.zone(), f)?;
+        self.emit.explain(f)?;
         let keys: Vec<String> = self.keys.iter().map(ToString::to_string).collect();
         if keys.is_empty() { Ok(()) } else { write!(f, " for each [{}]", keys.join(", ")) }
     }
@@ -132,7 +164,8 @@ impl UserDefinedLogicalNodeCore for SessionTable {
             return plan_err!("a session node needs one input and a time column");
         };
         let time = exprs.remove(0);
-        let table = Self::try_new(input.clone(), exprs, time, self.gap_ms, self.session_zone)?;
+        let table = Self::try_new(input.clone(), exprs, time, self.gap_ms, self.session_zone)?
+            .emitting(self.emit);
         if self.is_of_lines { table.of_lines(input) } else { Ok(table) }
     }
 

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 use rainstorm_core::graph::{ChangelogMode, Ranking};
 use rainstorm_core::time::Zone;
 
+use super::Firing;
 use super::nodes::{Node, unary_node};
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowPart,
@@ -60,7 +61,7 @@ impl TopN {
     /// Finds a window column among the keys, which makes this a window Top-N. Returns the key's
     /// index, the offset from its value to the window's last millisecond, and the window.
     pub(crate) fn window(&self, input: &Properties) -> Option<(usize, i64, RowWindow)> {
-        input.watermark.domain().filter(|_| input.changes == ChangelogMode::AppendOnly)?;
+        input.watermark.domain()?;
         self.keys.iter().enumerate().find_map(|(place, key)| {
             let (part, window) = input.times[column_of(key, self.input.schema())?]?.window()?;
             let after_ms = match part {
@@ -68,7 +69,7 @@ impl TopN {
                 WindowPart::End => -1,
                 WindowPart::Time => 0,
             };
-            Some((place, after_ms, window))
+            window.kind.firing.closes(input.changes).then_some((place, after_ms, window))
         })
     }
 
@@ -100,7 +101,8 @@ impl Node for TopN {
             }
             Some(keys)
         });
-        if let Some((.., window)) = self.window(input) {
+        let window = self.window(input).map(|(.., window)| window);
+        if let Some(window) = window.filter(|window| window.kind.firing == Firing::Once) {
             let zone = self.zone(input);
             let is_own = |time: &TimeColumn| {
                 time.window().is_some_and(|(_, of)| of == window) && time.can_wait_in(zone)
@@ -114,7 +116,7 @@ impl Node for TopN {
                 ..input.passed()
             });
         }
-        let is_final = results == Results::Final && input.bounded;
+        let is_final = results == Results::Final && input.bounded && window.is_none();
         let changes = if is_final { ChangelogMode::AppendOnly } else { ChangelogMode::Retract };
         let is_short =
             input.changes == ChangelogMode::AppendOnly && self.ranking == Ranking::RowNumber;
@@ -124,8 +126,14 @@ impl Node for TopN {
             // A retraction can promote a row of any age.
             times: vec![None; columns],
             watermark: OutputWatermark::None,
-            waits: false,
-            state: if is_short { State::FirstRows } else { State::EveryRow },
+            waits: window.is_some(),
+            state: if window.is_some() {
+                State::OpenWindows
+            } else if is_short {
+                State::FirstRows
+            } else {
+                State::EveryRow
+            },
             bounded: input.bounded,
         })
     }

@@ -1,6 +1,7 @@
 //! The syntax trees of statements. Queries and expressions inside them are sqlparser's.
 
 mod catalog;
+pub(crate) mod emit;
 mod like;
 mod materialized;
 mod migration;

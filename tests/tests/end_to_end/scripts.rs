@@ -130,7 +130,9 @@ impl Prompt<'_> {
         let beginnings = beginnings.collect::<Vec<_>>();
         if !beginnings.is_empty() {
             expected.retain(|row| beginnings.iter().any(|begin| row.starts_with(begin)));
-        } else if WAIT.iter().any(|operator| plan.stdout.contains(operator)) {
+        } else if !sql.contains("EMIT CHANGES")
+            && WAIT.iter().any(|operator| plan.stdout.contains(operator))
+        {
             return Ok(());
         }
         let is_nothing = |row: &&str| row.split(',').all(|cell| matches!(cell, "" | "0"));

@@ -38,12 +38,10 @@ fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<Logi
         && let Some(lines) = timed_lines(&table.input, time)?
     {
         let kind = lines.schema().fields().len() - 1;
-        let lines = plan_of(WindowTable::try_new(
-            lines,
-            table.window,
-            table.time.clone(),
-            table.session_zone,
-        )?);
+        let lines = plan_of(
+            WindowTable::try_new(lines, table.window, table.time.clone(), table.session_zone)?
+                .emitting(table.emit),
+        );
         let mut row = columns(&lines);
         let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(kind)]);
         return standing(lines.into(), row, weight, functions)?

@@ -1,6 +1,7 @@
 //! Plans the windowing table functions, such as
 //! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))`.
 
+pub(super) mod emit;
 mod rows;
 mod session;
 mod time;
@@ -140,7 +141,7 @@ impl Call {
     fn plan(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
         let (time, domain) = self.time(&input, context)?;
-        self.check_kind(domain == TimeDomain::Event)?;
+        self.check_kind(domain != Some(TimeDomain::Clock))?;
         let length = |name, context: &mut dyn RelationPlannerContext| match self.argument(name)? {
             Some(expr) => milliseconds(expr, context),
             None => Err(self.wrong(format!("{} requires the argument {name}", self.function))),
@@ -158,7 +159,7 @@ impl Call {
         self.check(&window)?;
         self.check_names(&input)?;
         let zone = self.zone_of(&time);
-        let (mut rows, mut time) = Rows::of(input, time)?;
+        let (mut rows, mut time) = Rows::of(input, time, domain)?;
         if time.is_none() && zone.is_some_and(|zone| zone != Zone::UTC) {
             // Only a column can be converted to local time.
             time = Some(rows.append_arrival(zone, resolution_ms(window))?);

@@ -11,7 +11,7 @@ use rainstorm_core::time::Zone;
 
 use super::time::Time;
 use crate::inspect::internal_name;
-use crate::stream::{WINDOW_COLUMNS, WindowTable, plan_of};
+use crate::stream::{TimeDomain, WINDOW_COLUMNS, WindowTable, WithoutWatermark, plan_of};
 
 /// The input of a window node.
 pub(super) struct Rows {
@@ -23,7 +23,11 @@ pub(super) struct Rows {
 
 impl Rows {
     /// Prepares a table. Also returns the time column, or `None` for processing time.
-    pub(super) fn of(table: LogicalPlan, time: Time) -> Result<(Self, Option<Expr>)> {
+    pub(super) fn of(
+        table: LogicalPlan,
+        time: Time,
+        domain: Option<TimeDomain>,
+    ) -> Result<(Self, Option<Expr>)> {
         let schema = DFSchemaRef::clone(table.schema());
         let is_taken = |name: &str| WINDOW_COLUMNS.contains(&name);
         let renamed = |(index, column): (usize, Column)| {
@@ -41,6 +45,7 @@ impl Rows {
         }
         let is_unchanged = columns.iter().all(|column| matches!(column, Expr::Column(_)));
         let plan = if is_unchanged { table } else { project(table, columns)? };
+        let plan = if domain.is_some() { plan } else { plan_of(WithoutWatermark { input: plan }) };
         let rows = Self { plan, table: schema };
         let time = match time {
             Time::Column(column) => Some(rows.column(&column)?),

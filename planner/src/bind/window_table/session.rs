@@ -15,7 +15,7 @@ impl Call {
     pub(super) fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
         let (time, domain) = self.time(&input, context)?;
-        self.check_kind(domain == TimeDomain::Event)?;
+        self.check_kind(domain != Some(TimeDomain::Clock))?;
         let Some(gap) = self.argument("GAP")? else {
             return Err(self.wrong("SESSION requires the argument GAP".to_owned()));
         };
@@ -25,7 +25,7 @@ impl Call {
         }
         self.check_names(&input)?;
         let (zone, schema) = (self.zone_of(&time), input.schema().clone());
-        let (mut rows, time) = Rows::of(input, time)?;
+        let (mut rows, time) = Rows::of(input, time, domain)?;
         let key = |key: &SqlExpr| {
             let names = match key {
                 SqlExpr::Identifier(name) => std::slice::from_ref(name),

@@ -6,18 +6,14 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::planner::RelationPlannerContext;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use rainstorm_core::time::is_instant;
-use rainstorm_core::traverse::Traverse as _;
 use sqlparser::ast::{
-    Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
-    Spanned,
+    Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Spanned,
 };
 use sqlparser::tokenizer::Span;
 
 use super::{Call, resolve};
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::stream::{
-    TimeColumn, TimeDomain, Watermark, is_updated, node_of, time_in, time_of, times_of, unaliased,
-};
+use crate::stream::{TimeColumn, TimeDomain, is_updated, time_in, time_of, times_of, unaliased};
 
 /// The time that assigns rows to windows.
 pub(super) enum Time {
@@ -30,16 +26,16 @@ pub(super) enum Time {
 }
 
 impl Call {
-    /// Returns the time and its domain.
+    /// Returns the time and its domain. A timestamp that is not a time attribute has no domain.
     pub(super) fn time(
         &self,
         input: &LogicalPlan,
         context: &mut dyn RelationPlannerContext,
-    ) -> Result<(Time, TimeDomain)> {
+    ) -> Result<(Time, Option<TimeDomain>)> {
         let Some(argument) = self.argument("TIMECOL")? else {
             let length = if self.function == "SESSION" { "GAP" } else { "SIZE" };
             if self.is_grouped() && self.argument(length)?.is_some() {
-                return Ok((Time::Column(self.only_event_time(input)?), TimeDomain::Event));
+                return Ok((Time::Column(self.only_event_time(input)?), Some(TimeDomain::Event)));
             }
             return Err(self.wrong(format!("{} requires a time column", self.function)));
         };
@@ -56,38 +52,38 @@ impl Call {
             let is_event_time = time_in(&field, input.schema(), &times_of(input)?).is_some();
             let is_column = resolve(input.schema(), &names).is_ok();
             if is_event_time || (!is_column && is_updated(input)?) {
-                return Ok((Time::Field(field), TimeDomain::Event));
+                return Ok((Time::Field(field), Some(TimeDomain::Event)));
             } else if !is_column {
-                return Err(self.no_time_attribute(
-                    input,
-                    &ObjectName::from(names).to_string(),
-                    span,
-                ));
+                return Ok((Time::Field(field), None));
             }
         }
         let column = resolve(input.schema(), &names)?;
         let data_type = input.schema().data_type(&column)?;
         let time = time_of(input, &column)?;
         if time == Some(TimeColumn::Processing) {
-            return Ok((Time::Arrival { is_instant: is_instant(data_type) }, TimeDomain::Clock));
+            return Ok((
+                Time::Arrival { is_instant: is_instant(data_type) },
+                Some(TimeDomain::Clock),
+            ));
         }
         let is_timestamp = matches!(data_type, DataType::Timestamp(..));
         match time.and_then(TimeColumn::assigns_windows) {
-            Some(domain) => Ok((Time::Column(column), domain)),
+            Some(domain) => Ok((Time::Column(column), Some(domain))),
             // Windows over updating input do not wait for a watermark.
             None if is_timestamp && is_updated(input)? => {
-                Ok((Time::Column(column), TimeDomain::Event))
+                Ok((Time::Column(column), Some(TimeDomain::Event)))
             }
-            None => Err(self.no_time_attribute(input, &column.name, span)),
+            None if is_timestamp => Ok((Time::Column(column), None)),
+            None => Err(self.no_timestamp(&column.name, span)),
         }
     }
 
-    fn no_time_attribute(&self, input: &LogicalPlan, name: &str, span: Span) -> DataFusionError {
-        let message = format!("{} over '{name}', which is not a time attribute", self.function);
-        fail(
-            SqlError::at(SqlErrorCode::InvalidStatement, span, message)
-                .with_help(no_time(input, name)),
-        )
+    fn no_timestamp(&self, name: &str, span: Span) -> DataFusionError {
+        let message = format!("{} over '{name}', which is not a timestamp", self.function);
+        let help = format!(
+            "convert it in a subquery or a computed column: CAST({name} AS TIMESTAMP), or TO_TIMESTAMP_LTZ({name}, 3) for a number"
+        );
+        fail(SqlError::at(SqlErrorCode::InvalidStatement, span, message).with_help(help))
     }
 
     /// Returns a table's only event-time column, which Arroyo's `GROUP BY tumble(interval …)` uses
@@ -111,27 +107,6 @@ impl Call {
         };
         Ok(time.clone())
     }
-}
-
-/// Returns a hint on how to make a column a time attribute, or on why it no longer is one.
-fn no_time(input: &LogicalPlan, column: &str) -> String {
-    let is_its = |plan: &LogicalPlan| {
-        let watermark = node_of::<Watermark>(plan);
-        Ok(watermark
-            .is_some_and(|watermark| unaliased(&watermark.time).qualified_name().1 == column))
-    };
-    if input.exists(is_its).unwrap_or(false) {
-        return "it is a time attribute of its table, but not after an aggregation, or on \
-            the lookup side or nullable side of a join"
-            .to_owned();
-    }
-    let is_joined = input.exists(|plan| Ok(matches!(plan, LogicalPlan::Join(_)))).unwrap_or(false);
-    let but = if is_joined {
-        "; a column on the lookup side or nullable side of a join is not a time attribute"
-    } else {
-        ""
-    };
-    format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME(){but}")
 }
 
 /// Returns the nested field that `names` spell, after an optional table name, if it is a timestamp.

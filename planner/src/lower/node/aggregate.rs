@@ -12,8 +12,8 @@ use datafusion::logical_expr::{Aggregate, Expr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use rainstorm_core::graph::{
-    AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec,
-    WindowSpec,
+    AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec,
+    UpdatingWindowAggregateSpec, WindowAggregateSpec, WindowSpec,
 };
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{Zone, is_instant};
@@ -26,7 +26,9 @@ use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of, operator_fields};
 use crate::lower::{Coverage, EXPIRED_KEYS, Lowering};
 use crate::rewrite::filtered;
-use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
+use crate::stream::{
+    Derived, Firing, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased,
+};
 use crate::subquery::scalar::collects_scalar_subquery;
 
 /// The input of an aggregation, projected to the columns that it needs.
@@ -60,7 +62,11 @@ impl Lowering<'_> {
         }
         let is_pending = |window: &GroupWindow| {
             let zone = input.pending.and_then(|pending| pending.zone).unwrap_or(Zone::UTC);
-            zone == window.window.kind.zone
+            // An updating aggregation does not read the clock.
+            let can_assign = window.window.kind.firing == Firing::Once
+                || input.pending.is_some_and(|pending| pending.time.is_some());
+            can_assign
+                && zone == window.window.kind.zone
                 && WindowPart::ALL.into_iter().any(|part| {
                     let column = below.properties.window_column(part, window.window);
                     column.is_some_and(|column| input.node_column(column).is_none())
@@ -73,7 +79,9 @@ impl Lowering<'_> {
         let prepared =
             self.prepare(aggregate, input, &below.properties, &groups, window.as_ref())?;
         match window {
-            Some(window) => self.window_aggregate(aggregate, &window, prepared),
+            Some(window) => {
+                self.window_aggregate(aggregate, &window, prepared, below.properties.changes)
+            }
             None => self.group_aggregate(prepared, node, below),
         }
     }
@@ -207,34 +215,38 @@ impl Lowering<'_> {
         aggregate: &Aggregate,
         window: &GroupWindow,
         prepared: Prepared,
+        changes: ChangelogMode,
     ) -> Result<Relation> {
         let Prepared { input, keys, calls, window: spec } = prepared;
         let Some(spec) = spec else { return internal_err!("a window aggregate without window") };
-        let (key_count, first) = (keys.len(), keys.len() + calls.len());
+        let updates = window.window.kind.firing.updates();
+        // The columns of the window precede the results if they are updated, and else follow them.
+        let first = keys.len() + if updates.is_some() { 0 } else { calls.len() };
+        let first_call = keys.len() + if updates.is_some() { WindowPart::ALL.len() } else { 0 };
         let mut keys_before = 0..;
         let groups = window.parts.iter().map(|part| match *part {
             Some(part) => Slot::Node(first + part as usize),
             None => Slot::Node(keys_before.next().unwrap_or_default()),
         });
-        let calls_at = (key_count..first).map(Slot::Node);
+        let calls_at = (first_call..first_call + calls.len()).map(Slot::Node);
         let columns = groups.collect::<Vec<_>>().into_iter().chain(calls_at).collect();
-        let spec = OperatorSpec::WindowAggregate(WindowAggregateSpec {
-            window: spec,
-            keys: keys.clone(),
-            aggregates: calls.clone(),
-        });
+        let spec =
+            WindowAggregateSpec { window: spec, keys: keys.clone(), aggregates: calls.clone() };
+        let (spec, changelog) = match updates {
+            Some(updates) => (
+                UpdatingWindowAggregateSpec { aggregate: spec, input: changes, updates }.into(),
+                ChangelogMode::Retract,
+            ),
+            None => (OperatorSpec::WindowAggregate(spec), ChangelogMode::AppendOnly),
+        };
         let time = window.parts.iter().position(|part| *part == Some(WindowPart::Time));
         let has_instant =
             time.is_some_and(|key| is_instant(aggregate.schema.field(key).data_type()));
         let zone = has_instant.then_some(window.window.kind.zone);
-        let node = self.keyed(
-            &input,
-            spec,
-            keys,
-            &calls,
-            &operator_fields(zone),
-            ChangelogMode::AppendOnly,
-        )?;
+        let mut fields = outputs_of(&calls);
+        let place = first - keys.len();
+        fields.splice(place..place, operator_fields(zone));
+        let node = self.keyed(&input, spec, keys, fields, changelog)?;
         let nodes = vec![self.flow.add_in(window.window.kind.zone, node)];
         let windows = Relation { nodes, columns, pending: None };
         windows.with_instant(&mut self.flow, first + WindowPart::Time as usize, zone)
@@ -280,25 +292,23 @@ impl Lowering<'_> {
             ttl,
             weights,
         });
-        let node = self.keyed(&input, spec, keys, &calls, &[], node.properties.changes)?;
+        let node = self.keyed(&input, spec, keys, outputs_of(&calls), node.properties.changes)?;
         Ok(Relation::of_node(self.flow.add(node), columns))
     }
 
-    /// Builds an operator with keyed state. Its output columns are the keys, the calls' results, and
-    /// then `more`.
+    /// Builds an operator with keyed state. Its output columns are the keys, and then `results`.
     fn keyed(
         &self,
         input: &Relation,
         spec: OperatorSpec,
         keys: Vec<usize>,
-        calls: &[AggregateCall],
-        more: &[FieldRef],
+        results: Vec<FieldRef>,
         changelog: ChangelogMode,
     ) -> Result<FlowNode> {
         let schema = input.schema(&self.flow)?;
         let key_fields = keys.iter().map(|key| Arc::clone(&schema.fields()[*key]));
-        let call_fields = calls.iter().map(|call| Arc::clone(&call.output));
-        let fields = key_fields.chain(call_fields).chain(more.iter().cloned()).collect();
+
+        let fields = key_fields.chain(results).collect();
         let own_keys = (0..keys.len()).collect::<Vec<_>>();
         let partitioned = (!keys.is_empty()).then_some(own_keys);
         let parallelism = self.tasks_for(&keys);
@@ -324,6 +334,10 @@ fn take_weights(calls: &mut [AggregateCall]) -> Option<Arc<dyn PhysicalExpr>> {
     })?;
     call.function = count_udaf();
     Some(weights)
+}
+
+fn outputs_of(calls: &[AggregateCall]) -> Vec<FieldRef> {
+    calls.iter().map(|call| Arc::clone(&call.output)).collect()
 }
 
 fn call_of(expr: &Expr) -> Result<&AggregateFunction> {

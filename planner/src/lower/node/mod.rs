@@ -29,3 +29,4 @@ pub(super) mod unnest;
 pub(super) mod upsert;
 pub(super) mod values;
 mod view_sink;
+mod window;

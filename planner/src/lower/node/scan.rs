@@ -76,6 +76,11 @@ impl Lowering<'_> {
         if site.lookups > 0 && !info.bounded {
             ScanRequest::update(&mut spec.options, |scan| scan.feeds_lookups = true);
         }
+        if site.watermark.is_some() && self.holds_watermark.is_some() {
+            ScanRequest::update(&mut spec.options, |scan| {
+                scan.holds_watermark = self.holds_watermark;
+            });
+        }
         check_source(&spec)?;
         let output = steps.last().map_or(&schema, |(_, output)| output).clone();
         let watermark = watermark(site, &output)?;

@@ -8,7 +8,7 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null, lit};
 use rainstorm_core::graph::{
     ChangelogMode, ChangelogSessionSpec, Emit, OperatorSpec, OverAggregateSpec, OverCall,
-    SessionAssignSpec,
+    SessionAssignSpec, UpdatingSessionAssignSpec,
 };
 use rainstorm_core::time::Zone;
 use rainstorm_functions::session_parts;
@@ -35,8 +35,11 @@ impl Lowering<'_> {
             input.local_time(&mut self.flow, order_by[0].column, session.zone())?;
         let (time, gap_ms, changes) = (order_by[0].column, session.gap_ms, node.properties.changes);
         if !below.properties.keeps_windows_open() {
-            let spec =
-                OperatorSpec::SessionAssign(SessionAssignSpec { keys: keys.clone(), time, gap_ms });
+            let sessions = SessionAssignSpec { keys: keys.clone(), time, gap_ms };
+            let spec = match session.emit.updates() {
+                Some(updates) => UpdatingSessionAssignSpec { sessions, updates }.into(),
+                None => OperatorSpec::SessionAssign(sessions),
+            };
             return self.append_sessions(session, input, &keys, spec, changes);
         }
         // No session is ever final: an insertion may merge two, and a retraction may split one.

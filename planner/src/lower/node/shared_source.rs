@@ -17,6 +17,7 @@ use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
 use rainstorm_catalog::TableDefinition;
+use rainstorm_core::connector::options::WatermarkOptions;
 use rainstorm_core::connector::{
     CONTROL_COLUMNS, DEAD_LETTER_TABLE, ErrorPolicy, ON_ERROR, SharedTable, TableLayout,
     accepted_options,
@@ -26,8 +27,10 @@ use rainstorm_core::graph::{
     SourceSpec,
 };
 use rainstorm_core::option::metadata_field_name;
+use sqlparser::tokenizer::Span;
 
 use super::scan::{read_schema, source_spec, watermark};
+use crate::error::{fail, unsupported};
 use crate::inspect::{check_source, source_options};
 use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::scan_site::ScanSite;
@@ -159,6 +162,17 @@ pub(super) fn watermark_rule(
 ) -> Result<Option<ReplaceWatermarkSpec>> {
     if site.lookups > 0 {
         return Ok(Some(ReplaceWatermarkSpec::CaughtUp));
+    }
+    if site.watermark.is_some()
+        && WatermarkOptions::of(&site.table.options)
+            .is_ok_and(|options| options.idle_advance.is_some())
+    {
+        let message = format!(
+            "'scan.watermark.idle-advance' is not supported for table '{}', which reads a database's log",
+            site.table.name
+        );
+        let help = "declare the watermark on the commit time, which advances with the log";
+        return Err(fail(unsupported(Span::empty(), message).with_help(help)));
     }
     let key = site.table.implementation().and_then(|connector| connector.log().progress_metadata());
     let field = key.and_then(|key| {

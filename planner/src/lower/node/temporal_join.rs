@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::JoinType;
-use datafusion::common::NullEquality;
+use datafusion::common::{JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
@@ -158,7 +157,7 @@ impl Lowering<'_> {
     }
 
     /// Holds the watermark of rows back until their end.
-    pub(super) fn without_watermark(&mut self, mut rows: Relation) -> Relation {
+    pub(in crate::lower) fn without_watermark(&mut self, mut rows: Relation) -> Relation {
         for node in &mut rows.nodes {
             let spec = OperatorSpec::ReplaceWatermark(ReplaceWatermarkSpec::Held);
             *node = self.flow.chain(*node, spec, Arc::clone(self.flow.schema(*node)), Some);

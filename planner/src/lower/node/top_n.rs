@@ -33,19 +33,25 @@ impl Lowering<'_> {
             numbered: top.number.is_some(),
             input: below.properties.changes,
             emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
-            window: top.window(&below.properties).map(|(key, after_ms, _)| (keys[key], after_ms)),
+            window: top.window(&below.properties).map(|(key, after_ms, window)| {
+                let lateness_ms =
+                    window.kind.firing.updates().map_or(0, |updates| updates.lateness_ms);
+                (keys[key], after_ms.saturating_add(lateness_ms))
+            }),
             expects_one: false,
             ttl: self.longer_ttl,
         };
         self.warn_of_rows(&spec, node, &input)?;
-        self.append_in(
+        let is_updating = spec.window.is_some() && spec.emit == Emit::Changes;
+        let rows = self.append_in(
             top.zone(&below.properties),
             input,
             &keys,
             OperatorSpec::TopN(spec),
             top.number.as_slice(),
             changelog,
-        )
+        )?;
+        Ok(if is_updating { self.without_watermark(rows) } else { rows })
     }
 
     /// Builds the column for a partition key or sort key.

@@ -13,6 +13,7 @@ mod refusal;
 mod schema;
 mod values;
 mod version;
+mod windows;
 
 use rainstorm_core::connector::view_errors;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -25,6 +26,7 @@ pub(super) use self::postgres::{BARE_NUMERIC, WIDE_FLOAT, in_postgres, postgres_
 pub(super) use self::refusal::name_unsupported;
 pub(super) use self::values::with_parenthesized_values;
 pub(super) use self::version::rewrite_versions;
+pub(super) use self::windows::with_emit_clauses;
 use crate::error::SqlError;
 
 /// Removes the tokens that change nothing: the catalog, database or schema in front of a name,
@@ -48,7 +50,7 @@ pub(super) fn without_redundant(
             kept.push(token);
         }
     }
-    as_of::rewrite(pattern::rewrite(conflict::separate(locks::rewrite(kept))))
+    as_of::rewrite(pattern::rewrite(conflict::separate(locks::rewrite(windows::mark_tables(kept)))))
 }
 
 /// Returns a keyword.

@@ -100,8 +100,7 @@ impl<'a> Source<'a> {
             };
             let (job, parallelism) = (settings.job_settings(), settings.parallelism().unwrap_or(1));
             let mut lowering =
-                Lowering::new([&plan], &self.rejects, &job, how.version, parallelism)?
-                    .taking(share);
+                Lowering::new([&plan], &self.rejects, &job, settings, parallelism)?.taking(share);
             let (changelog, _) = lowering.select(&plan, (Results::Final, first_rows))?;
             let (graph, bounded, warnings) = lowering.finish()?;
             if !bounded || changelog == ChangelogMode::Retract {

@@ -17,7 +17,7 @@ use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 
-use crate::stream::{SessionTable, Watermark, WindowTable, node_of};
+use crate::stream::{SessionTable, Watermark, WindowTable, WithoutWatermark, node_of};
 
 /// DataFusion's `PropagateEmptyRelation`, with these corrections.
 #[derive(Debug, Default)]
@@ -63,6 +63,7 @@ impl OptimizerRule for EliminateEmpty {
 fn is_about_time(plan: &LogicalPlan) -> bool {
     node_of::<Watermark>(plan).is_some()
         || node_of::<WindowTable>(plan).is_some()
+        || node_of::<WithoutWatermark>(plan).is_some()
         || node_of::<SessionTable>(plan).is_some()
 }
 

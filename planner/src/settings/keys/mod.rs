@@ -1,5 +1,6 @@
 //! The declaration of every setting: its key, type, default and description.
 
+pub(super) mod time;
 pub(super) mod transaction;
 pub(super) mod view;
 
@@ -68,7 +69,6 @@ pub(super) const TIME_ZONE: &str = "table.local-time-zone";
 pub(crate) const DIALECT: &str = "table.sql-dialect";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
 pub(super) const CDC_DUPLICATES: &str = "table.exec.source.cdc-events-duplicate";
-pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(crate) const LATE_ROWS_TABLE: &str = "table.exec.late-rows.table";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(crate) const SEARCH_PATH: &str = "search_path";
@@ -408,25 +408,18 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::OneOf(&["true", "false"]),
         description: "whether an INSERT writes an aggregate without GROUP BY before its first input",
     },
-    Key {
-        name: LATE_ROWS_TABLE,
-        default: "",
-        kind: Kind::String,
-        description: "dead-letter table that receives the rows that are dropped for being late",
-    },
+    time::ALLOWED_LATENESS,
+    time::EARLY_FIRE,
+    time::LATE_FIRE,
+    time::LATE_ROWS_TABLE,
     Key {
         name: CDC_DUPLICATES,
         default: "false",
         kind: Kind::OneOf(&["true", "false"]),
         description: "whether changelogs may repeat changes; they are then applied by PRIMARY KEY",
     },
-    Key {
-        name: IDLE_TIMEOUT,
-        default: "0 ms",
-        kind: Kind::Duration,
-        description: "time without rows after which a split no longer holds back the \
-            watermark; 0: never",
-    },
+    time::HOLD_WATERMARK,
+    time::IDLE_TIMEOUT,
     Key {
         name: STAYS_OPEN,
         default: "0 ms",

@@ -75,7 +75,7 @@ pub(crate) struct ScriptPlanner {
     pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
-    members: MembershipRef,
+    pub(crate) members: MembershipRef,
     files: Arc<dyn ObjectStore>,
     /// The stores of the tables whose columns are inferred.
     storage: Storage,

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use rainstorm_base::format::Format;
 use rainstorm_core::Error;
+use rainstorm_core::connector::options::WatermarkOptions;
+use rainstorm_core::graph::JobGraph;
 use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_filesystem::infer::InferredTables;
 use rainstorm_jobs::PlanChoices;
@@ -56,7 +58,7 @@ impl ScriptPlanner {
         let first = self.plan_as(&session, request, &kept).await;
         let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
         if is_stopped || request.restore.is_none() && request.from.is_empty() {
-            return Ok(self.runnable_by_all(first?, &session, request, kept).await);
+            return self.runnable_by_all(first?, &session, request, kept).await;
         }
         let mut started = self.started(&session, request, first.as_ref().ok(), resumed).await?;
         if resumed.is_some() {
@@ -74,13 +76,13 @@ impl ScriptPlanner {
         };
         let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
         if started.version == SemanticsVersion::CURRENT || has_no_job {
-            return Ok(self.runnable_by_all(current?, &session, request, started).await);
+            return self.runnable_by_all(current?, &session, request, started).await;
         }
         let old = self.plan_as(&session, request, &started).await?;
         let old = Planned { keeps_old_results: true, ..old };
         Ok(match current {
             Ok(current) if are_equal(old.durable_jobs(), current.durable_jobs()) => {
-                self.runnable_by_all(current, &session, request, started).await
+                self.runnable_by_all(current, &session, request, started).await?
             }
             // What the script defines outlives its jobs.
             Ok(current) => Planned { session: current.session, ..old },
@@ -96,19 +98,25 @@ impl ScriptPlanner {
         session: &Session,
         request: &ExecuteRequest,
         started: Started,
-    ) -> Planned {
+    ) -> Result<Planned, Stop> {
         if current.jobs().next().is_none() || !self.members.has_release("0.4") {
-            return current;
+            return Ok(current);
+        }
+        if let Some(feature) = current.jobs().find_map(|(job, _)| new_feature(&job.graph)) {
+            let message = format!(
+                "{feature} cannot be used while a node of release 0.4 is a member of the cluster; finish the upgrade first"
+            );
+            return Err(Error::Invalid(message).into());
         }
         let has_checkpoint = started.choices.is_some();
         let previous = Started { version: SemanticsVersion::V4, ..started };
-        match self.plan_as(session, request, &previous).await {
+        Ok(match self.plan_as(session, request, &previous).await {
             Ok(old) if are_equal(old.jobs(), current.jobs()) => {
                 Planned { semantics: old.semantics, ..current }
             }
             Ok(old) if !has_checkpoint => Planned { keeps_old_results: true, ..old },
             _ => current,
-        }
+        })
     }
 
     async fn plan_as(
@@ -237,4 +245,20 @@ fn are_equal<'a, Jobs: Iterator<Item = (&'a JobPlan, Semantics)>>(one: Jobs, oth
         jobs.map(|(plan, _)| encode_graph(&plan.graph).ok()).collect()
     };
     graphs(one).is_some_and(|one| graphs(other) == Some(one))
+}
+
+/// Names a feature of a job that the workers of the previous release lack.
+fn new_feature(graph: &JobGraph) -> Option<&'static str> {
+    let sources = || graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+    if graph.stages.iter().flat_map(|stage| &stage.chain).any(|node| node.spec.updates_windows()) {
+        Some("EMIT CHANGES or ALLOW LATENESS")
+    } else if sources().any(|source| {
+        WatermarkOptions::of(&source.options).is_ok_and(|options| options.idle_advance.is_some())
+    }) {
+        Some("'scan.watermark.idle-advance'")
+    } else {
+        sources()
+            .any(|source| source.request().holds_watermark.is_some())
+            .then_some("a held watermark")
+    }
 }
