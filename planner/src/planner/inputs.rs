@@ -19,6 +19,9 @@ use crate::syntax::Statement;
 use crate::types::identifier_sql;
 use crate::{parse, privileges, query};
 
+const NEEDS_WATERMARK: &str =
+    "would need another plan; only the expression and the options of its watermark can change";
+
 pub(super) fn session_of(catalog: &Catalog) -> Session {
     let mut session = Session { catalog: catalog.clone(), ..Session::default() };
     session.settings.use_timeline(TimelineUse::Reads);
@@ -190,8 +193,12 @@ impl ScriptPlanner<'_> {
                 Some(_) => {}
             }
         }
+        let changes_watermark = old.columns == new.columns
+            && old.watermark != new.watermark
+            && !old.is_materialized_view();
         let job = match self.job_of(after, view) {
             Ok(job) => job,
+            Err(_) if changes_watermark => return Some(NEEDS_WATERMARK.to_owned()),
             Err(errors) => return Some(format!("would break: {}", errors.0.first()?.message)),
         };
         let takes_changes = view.table.sink_target().is_some_and(|target| target.takes_changes);
@@ -209,10 +216,14 @@ impl ScriptPlanner<'_> {
                 .map(Node::id)
                 .collect::<Vec<_>>()
         };
-        if ids(graph) == ids(&job.graph) || keeps_key && old.managed().is_some() {
+        if ids(graph) == ids(&job.graph)
+            || !changes_watermark && keeps_key && old.managed().is_some()
+        {
             return None;
         }
-        Some(if keeps_key {
+        Some(if changes_watermark {
+            NEEDS_WATERMARK.to_owned()
+        } else if keeps_key {
             "would lose its state".to_owned()
         } else {
             format!("relies on its key ({})", old.primary_key.join(", "))

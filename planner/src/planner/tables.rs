@@ -231,7 +231,7 @@ impl ScriptPlanner<'_> {
     }
 }
 
-/// Returns whether an alteration changes only options that running views can adopt.
+/// Returns whether an alteration changes only the watermark, or options that running views can adopt.
 fn views_can_follow(
     alteration: &Alteration,
     before: &TableDefinition,
@@ -246,6 +246,8 @@ fn views_can_follow(
         options
     };
     match alteration {
+        Alteration::ModifyWatermark(..) | Alteration::DropWatermark => true,
+        Alteration::Add(columns, _) => columns.is_empty(),
         Alteration::Set(_) | Alteration::Reset(_) => {
             let mut keys = before.options.keys().chain(after.options.keys());
             let differs = |key: &String| before.options.get(key) != after.options.get(key);

@@ -4,6 +4,7 @@
 //! name. CREATE OR REPLACE builds a *transient* draft and applies it.
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use rainstorm_core::connector::options::WATERMARK_OPTION_PREFIX;
 use rainstorm_core::graph::LateAggregate;
 use serde::{Deserialize, Serialize};
 
@@ -91,9 +92,10 @@ impl TableDefinition {
     }
 
     /// Returns whether its views restart with another value of an option. Such an option says how to reach
-    /// its system, or what becomes of a malformed row.
+    /// its system, what becomes of a malformed row, or when its watermark advances.
     pub fn restarts_views(&self, key: &str) -> bool {
         key == "on-error"
+            || key.starts_with(WATERMARK_OPTION_PREFIX)
             || self.holds_catalog()
             || key.ends_with(".ignore-parse-errors")
             || self.implementation().is_some_and(|it| it.is_for_connection(key))

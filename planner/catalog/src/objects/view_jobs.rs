@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::files::MONITOR_INTERVAL;
+use rainstorm_core::connector::options::WATERMARK_OPTION_PREFIX;
 use rainstorm_core::graph::ScanRequest;
 use rainstorm_core::wording::identifier_sql;
 
@@ -141,8 +142,27 @@ impl TableDefinition {
         table
     }
 
+    /// Takes the watermark's expression and options from a later definition, if that has the same event time.
+    fn adopt_watermark(&mut self, later: &Self) {
+        let (Some((time, expr)), Some((later_time, later_expr))) =
+            (&mut self.watermark, &later.watermark)
+        else {
+            return;
+        };
+        if time != later_time {
+            return;
+        }
+        if expr.to_string() != later_expr.to_string() {
+            expr.clone_from(later_expr);
+        }
+        self.options.retain(|key, _| !key.starts_with(WATERMARK_OPTION_PREFIX));
+        let options =
+            later.options.iter().filter(|(key, _)| key.starts_with(WATERMARK_OPTION_PREFIX));
+        self.options.extend(options.map(|(key, value)| (key.clone(), value.clone())));
+    }
+
     /// Returns the definitions of this view's newest job with the changes that ALTER has made to its
-    /// external tables since, or `None` if there are none. `wanted` has those that a new job would get.
+    /// tables since, or `None` if there are none. `wanted` has those that a new job would get.
     #[must_use]
     pub fn updated_job(
         &self,
@@ -164,10 +184,13 @@ impl TableDefinition {
                 // It has gained a dead-letter table.
                 updated.put_relation(relation.clone());
             }
-            let Some(earlier) = earlier.filter(|_| is_widened || later.managed().is_none()) else {
-                continue;
+            let Some(earlier) = earlier else { continue };
+            let mut table = if is_widened || later.managed().is_none() {
+                earlier.updated_by(later)
+            } else {
+                Self::clone(earlier)
             };
-            let table = earlier.updated_by(later);
+            table.adopt_watermark(later);
             if table != **earlier {
                 has_changed = true;
                 updated.put_relation(Relation::Table(Arc::new(table)));
