@@ -188,6 +188,10 @@ pub enum PipelineStep {
     },
     /// SHOW HISTORY.
     ShowHistory(Arc<Definition>),
+    /// EXPLAIN STATUS.
+    Status(PipelineId),
+    /// RESET WATERMARK.
+    ResetWatermark(PipelineId),
     /// Ends the session with this id.
     TerminateSession(i64),
     /// Waits until a shared source has acted on the catalog.
@@ -199,6 +203,18 @@ pub enum PipelineStep {
         /// Whether the statement has created the source, and so drops it if that cannot begin.
         is_new: bool,
     },
+}
+
+/// Identifies something that runs.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub enum PipelineId {
+    /// A materialized view or a sink, by its id.
+    View(String),
+    /// A shared source, by its id.
+    Source(String),
+    /// A job, by its id or the name of its script.
+    Job(String),
 }
 
 /// The directory of a dropped table, which the planner had chosen.

@@ -44,6 +44,9 @@ pub struct RowCheck {
     pub floats: Vec<usize>,
     /// The number of columns in that key.
     pub key_length: usize,
+    /// The sources of a view whose watermarks fire its windows. If there are any, the first query must be
+    /// [planned again](crate::Planner::fired_rows) once their watermark is known.
+    pub timed_sources: Vec<rainstorm_core::OperatorId>,
     /// Why the rows may rightly differ, if they may.
     pub doubt: Option<String>,
     /// Writes to the table of a sink.

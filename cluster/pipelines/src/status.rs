@@ -17,6 +17,11 @@ pub const WRITE_PAUSE: Duration = Duration::from_secs(1);
 /// The same if known warnings have only been repeated.
 const REPETITION_PAUSE: Duration = Duration::from_mins(1);
 
+/// The warning that counts the late rows of a view.
+pub const LATE_ROWS: &str = "late rows were dropped";
+/// The warning that counts the rows which only some of their windows lack.
+pub const PARTLY_LATE_ROWS: &str = "rows were too late for some of their windows";
+
 /// The state in which an error has left its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -248,8 +253,33 @@ impl Status {
             None => Unstored::News,
         };
         warnings.push(warning);
-        warnings.drain(..warnings.len().saturating_sub(WARNINGS_MAX));
+        if warnings.len() > WARNINGS_MAX {
+            // The readers of a view are told of its late rows for as long as it lacks them.
+            let oldest = warnings
+                .iter()
+                .position(|known| ![LATE_ROWS, PARTLY_LATE_ROWS].contains(&&*known.message));
+            warnings.remove(oldest.unwrap_or(0));
+        }
         self.unstored = self.unstored.max(unstored);
+    }
+
+    /// Returns the count of a warning, or 0.
+    pub fn count(&self, message: &str) -> u64 {
+        self.warnings()
+            .iter()
+            .find(|known| known.message == message)
+            .and_then(|known| known.count)
+            .unwrap_or(0)
+    }
+
+    /// Sets the count of a warning. Zero removes the warning.
+    pub fn set_count(&mut self, message: &str, count: u64, at_ms: TimestampMs) {
+        if count > 0 {
+            self.warn(Warning { message: message.to_owned(), count: Some(count), at_ms });
+        } else if self.count(message) > 0 {
+            self.record.warnings.retain(|known| known.message != message);
+            self.unstored = Unstored::News;
+        }
     }
 
     /// Returns when the file is to be written, unless it is current.

@@ -12,7 +12,7 @@ use super::{Checked, Rights, only_admins};
 use crate::error::SqlError;
 use crate::pg_schema::parse_name;
 use crate::settings::Settings;
-use crate::syntax::{Action, ColumnAction};
+use crate::syntax::{Action, ColumnAction, PipelineName};
 use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
     PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName,
@@ -325,7 +325,22 @@ impl Rights<'_> {
             PipelineCommand::Source(source, command) if *command != SourceCommand::Flush => {
                 Err(only_admins(source.name.span, "manage sources"))
             }
-            PipelineCommand::ShowSources => Err(only_admins(Span::empty(), "list sources")),
+            PipelineCommand::ShowSources | PipelineCommand::Status(PipelineName::Source(_)) => {
+                Err(only_admins(Span::empty(), "list sources"))
+            }
+            PipelineCommand::Status(PipelineName::Any(name))
+                if self.session.relation(&name.value).is_some() =>
+            {
+                self.check_sees(name)
+            }
+            PipelineCommand::Status(PipelineName::Any(name))
+                if self.session.catalog.source_named(&name.value).is_some() =>
+            {
+                Err(only_admins(name.span, "list sources"))
+            }
+            PipelineCommand::Status(_) => self.check_statement(&Statement::Show(Show::Jobs)),
+            PipelineCommand::ResetWatermark(PipelineName::Any(name)) => self.check_owns(name),
+            PipelineCommand::ResetWatermark(_) => self.check_writer(),
             // The leader knows whose session it is.
             PipelineCommand::ShowSinks
             | PipelineCommand::TerminateSession(_)

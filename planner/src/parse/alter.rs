@@ -6,8 +6,8 @@ use sqlparser::tokenizer::Token;
 use super::StatementParser;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::settings::PARALLELISM_MAX;
-use crate::syntax::Elements;
 use crate::syntax::{Alteration, MaintenanceClause, Statement, TableCommand, TableName};
+use crate::syntax::{Elements, PipelineName};
 
 const REPLACE: &str = "create another table and copy the rows; if the table has a 'path', \
     CREATE OR REPLACE TABLE keeps its files";
@@ -139,6 +139,11 @@ impl StatementParser<'_> {
             return Ok(Alteration::Set(self.parse_options()?));
         }
         if self.accept("RESET") {
+            if self.next_is("WATERMARK") {
+                let help =
+                    "each reader has its own watermark: use ALTER MATERIALIZED VIEW or ALTER JOB";
+                return Err(self.refusal("RESET WATERMARK of a table", help));
+            }
             self.parser.expect_token(&Token::LParen)?;
             let mut keys = vec![self.parse_option_key()?];
             while self.parser.consume_token(&Token::Comma) {
@@ -176,6 +181,9 @@ impl StatementParser<'_> {
 
     pub(super) fn parse_alter_job(&mut self) -> Result<Statement, SqlError> {
         let name = self.parse_job_name()?;
+        if let Some(statement) = self.parse_reset_watermark(PipelineName::Job(name.clone())) {
+            return Ok(statement);
+        }
         if !self.accept("SET") || !(self.accept("PARALLELISM") || self.accept_text("parallelism")) {
             return self.unsupported_or_expected("SET PARALLELISM = a number");
         }

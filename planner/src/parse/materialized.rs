@@ -13,8 +13,8 @@ use super::tokens::is_word;
 use super::{StatementParser, pipeline};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::syntax::{
-    CreateMode, CreateView, PipelineCommand, Replacement, Statement, TableName, ViewAlteration,
-    ViewCommand, ViewSetting,
+    CreateMode, CreateView, PipelineCommand, PipelineName, Replacement, Statement, TableName,
+    ViewAlteration, ViewCommand, ViewSetting,
 };
 
 /// The smallest FRESHNESS.
@@ -216,6 +216,9 @@ impl StatementParser<'_> {
     pub(super) fn parse_alter_materialized(&mut self) -> Result<Statement, SqlError> {
         let view = self.parse_view_name()?;
         if let Some(statement) = self.parse_move(&view, Some("materialized view"))? {
+            return Ok(statement);
+        }
+        if let Some(statement) = self.parse_reset_watermark(PipelineName::Any(view.name.clone())) {
             return Ok(statement);
         }
         if let Some(statement) = self.parse_history(&view)? {

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{StatementParser, snippet};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::syntax::{Insert, Statement, TableCommand};
+use crate::syntax::{Insert, PipelineCommand, PipelineName, Statement, TableCommand};
 use crate::syntax::{Verb, Write};
 
 impl StatementParser<'_> {
@@ -132,7 +132,37 @@ impl StatementParser<'_> {
         })
     }
 
+    /// Parses `[MATERIALIZED VIEW | SINK | SOURCE | JOB] name`.
+    fn parse_pipeline_name(&mut self) -> Result<PipelineName, SqlError> {
+        let [first, second] = self.parser.peek_tokens();
+        let has_kind = matches!(second, Token::Word(_) | Token::SingleQuotedString(_));
+        if matches!(first, Token::SingleQuotedString(_)) || has_kind && self.accept("JOB") {
+            return self.parse_job_name().map(PipelineName::Job);
+        }
+        if has_kind && self.accept("SOURCE") {
+            return self.parse_name().map(PipelineName::Source);
+        }
+        if has_kind && !self.accept("SINK") {
+            self.accept("MATERIALIZED");
+            self.expect("VIEW")?;
+        }
+        self.parse_name().map(PipelineName::Any)
+    }
+
+    /// Parses RESET WATERMARK, if that follows the name of a view or a job.
+    pub(super) fn parse_reset_watermark(&mut self, name: PipelineName) -> Option<Statement> {
+        let is_found = super::tokens::is_word(self.parser.peek_nth_token_ref(1), "WATERMARK")
+            && self.accept("RESET")
+            && self.accept("WATERMARK");
+        is_found.then(|| super::pipeline::statement(PipelineCommand::ResetWatermark(name)))
+    }
+
     pub(super) fn parse_explain(&mut self) -> Result<Statement, SqlError> {
+        if self.accept("STATUS") {
+            return Ok(super::pipeline::statement(PipelineCommand::Status(
+                self.parse_pipeline_name()?,
+            )));
+        }
         let analyzes = self.accept("ANALYZE");
         if analyzes && self.accept("JOB") {
             return Ok(Statement::AnalyzeJob(self.parse_job_name()?));

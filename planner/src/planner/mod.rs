@@ -28,6 +28,7 @@ mod select;
 mod set;
 mod sinks;
 mod sources;
+mod status;
 mod subscriptions;
 mod tables;
 mod transactions;

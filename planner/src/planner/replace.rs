@@ -114,6 +114,8 @@ impl ScriptPlanner<'_> {
                 self.show_sinks();
                 Ok(())
             }
+            PipelineCommand::Status(name) => self.explain_status(name),
+            PipelineCommand::ResetWatermark(name) => self.reset_watermark(name),
             PipelineCommand::Source(name, command) => self.source_command(name, command),
             PipelineCommand::Verify { name, is_sink, repairs, deletes_extra_rows } => {
                 self.verify(name, *is_sink, *repairs, *deletes_extra_rows)

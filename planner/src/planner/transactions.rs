@@ -52,6 +52,7 @@ impl<'a> Effect<'a> {
                     | PipelineCommand::ShowHistory(_)
                     | PipelineCommand::TerminateSession(_)
                     | PipelineCommand::ShowSinks
+                    | PipelineCommand::Status(_)
                     | PipelineCommand::ShowSources
                     | PipelineCommand::Verify { .. }
                     | PipelineCommand::Source(

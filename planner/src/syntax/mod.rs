@@ -24,7 +24,8 @@ pub use self::materialized::{ViewAlteration, ViewCommand};
 pub use self::migration::{Action, ColumnAction, Elements, ObjectCommand, SequenceClauses};
 pub(crate) use self::migration::{ForeignKeyClause, Given};
 pub(crate) use self::pipeline::{
-    CreateSink, PipelineCommand, RemoteTable, Replacement, SourceCommand, Subscribe, ViewSetting,
+    CreateSink, PipelineCommand, PipelineName, RemoteTable, Replacement, SourceCommand, Subscribe,
+    ViewSetting,
 };
 #[doc(hidden)]
 pub use self::with::WritingWith;

@@ -50,6 +50,22 @@ pub enum PipelineCommand {
     ShowHistory(Ident),
     /// TERMINATE SESSION.
     TerminateSession(i64),
+    /// EXPLAIN STATUS.
+    Status(PipelineName),
+    /// ALTER … RESET WATERMARK.
+    ResetWatermark(PipelineName),
+}
+
+/// The name of something that runs.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub enum PipelineName {
+    /// A materialized view or a sink. If there is none with this name, a source or a job.
+    Any(Ident),
+    /// A shared source.
+    Source(Ident),
+    /// A job.
+    Job(String),
 }
 
 /// SUBSCRIBE.

@@ -236,7 +236,7 @@ impl Master {
             Box::pin(timeline.flush_where(|url| !timeline.is_view(url))).await.ok()
         };
         tokio::select! {
-            _ = futures::future::join(tables, self.scripts.pipelines.statuses.flush()) => {}
+            _ = futures::future::join(tables, self.scripts.pipelines.store_statuses()) => {}
             () = self.coordinator.node.clock.sleep(FLUSH_TIMEOUT) => {}
         }
     }

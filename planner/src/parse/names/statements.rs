@@ -8,8 +8,8 @@ use sqlparser::ast::{Ident, With};
 
 use crate::syntax::{
     CatalogCommand, CreateTable, CreateView, Drop, ExternalCommand, Granted, IndexCommand, Insert,
-    Object, ObjectKind, PipelineCommand, Replacement, Statement, Subscribe, TableCommand,
-    TableName, Verb, ViewCommand, Write, WritingWith,
+    Object, ObjectKind, PipelineCommand, PipelineName, Replacement, Statement, Subscribe,
+    TableCommand, TableName, Verb, ViewCommand, Write, WritingWith,
 };
 use crate::transaction::TransactionCommand;
 
@@ -179,11 +179,15 @@ fn of_pipeline_command(command: &mut PipelineCommand, visit: Visit<'_>) {
         | PipelineCommand::SetHistory(TableName { name, .. }, _)
         | PipelineCommand::Subscribe(Subscribe { relation: name, .. })
         | PipelineCommand::ShowHistory(name)
+        | PipelineCommand::Status(PipelineName::Any(name))
+        | PipelineCommand::ResetWatermark(PipelineName::Any(name))
         | PipelineCommand::Verify { name, .. }
         | PipelineCommand::Diff(name) => visit(name, Place::Existing),
         // The tables of a source are named within it.
         PipelineCommand::Source(..)
         | PipelineCommand::ShowSinks
+        | PipelineCommand::Status(_)
+        | PipelineCommand::ResetWatermark(_)
         | PipelineCommand::ShowSources
         | PipelineCommand::TerminateSession(_) => {}
     }

@@ -4,10 +4,11 @@ use datafusion::logical_expr::{
     Distinct, Expr, LogicalPlan, SortExpr, Volatility, WindowFrameUnits,
 };
 use rainstorm_catalog::{Catalog, MaterializedView};
-use rainstorm_core::graph::JobGraph;
+use rainstorm_core::graph::{JobGraph, SourceSpec};
 
 use crate::stream::{
-    Recognize, Results, StateTtl, TemporalTable, WindowTable, column_of, derive, node_of,
+    EmitPolicy, Recognize, Results, SessionTable, StateTtl, TemporalTable, WindowTable,
+    WithoutWatermark, column_of, derive, node_of, reads_watermark,
 };
 use crate::walk::{any_node, has_expression, parts_of};
 
@@ -61,11 +62,11 @@ pub(super) fn of_time(job: &JobGraph, plan: &LogicalPlan) -> Option<String> {
         volatility == Volatility::Volatile
             || volatility == Volatility::Stable && call.args.is_empty()
     };
-    let mut sources = job.stages.iter().filter_map(|stage| stage.source.as_ref());
+
     let reason =
         if job.settings.state_ttl.is_some() || has(|node| node_of::<StateTtl>(node).is_some()) {
             "it has a state TTL, so it may have forgotten rows"
-        } else if sources.any(|source| source.watermark.is_some())
+        } else if timed_sources(job).next().is_some() && !fires_by_source_watermark(job, plan)
             || has(|node| node_of::<WindowTable>(node).is_some_and(|table| table.time.is_none()))
         {
             "it has a watermark, so it may have dropped late rows, and may lack open windows"
@@ -79,6 +80,34 @@ pub(super) fn of_time(job: &JobGraph, plan: &LogicalPlan) -> Option<String> {
             return None;
         };
     Some(reason.to_owned())
+}
+
+/// Returns the sources of a job that have a watermark.
+pub(super) fn timed_sources(job: &JobGraph) -> impl Iterator<Item = &SourceSpec> {
+    let sources = job.stages.iter().filter_map(|stage| stage.source.as_ref());
+    sources.filter(|source| source.watermark.is_some())
+}
+
+/// Returns whether only windows wait for the watermark, and all of them for the lowest watermark of the sources.
+fn fires_by_source_watermark(job: &JobGraph, plan: &LogicalPlan) -> bool {
+    let operators = job.stages.iter().flat_map(|stage| &stage.chain);
+    let waiting: Vec<_> = operators.filter(|node| node.spec.drops_late_rows()).collect();
+    let mut windows = 0;
+    let mut delays_watermark = false;
+    let has_other_use = any_node(plan, |node| {
+        let policy = EmitPolicy::of(node);
+        windows += usize::from(policy.is_some());
+        delays_watermark |=
+            policy.and_then(EmitPolicy::updates).is_some_and(|updates| !updates.is_early)
+                || node_of::<SessionTable>(node).is_some();
+        Ok(reads_watermark(node) || node_of::<WithoutWatermark>(node).is_some())
+    });
+    let has_one_watermark = waiting.len() == 1 || timed_sources(job).count() == 1;
+    let awaited_inputs: usize = waiting.iter().map(|node| node.inputs.len()).sum();
+    !has_other_use.unwrap_or(true)
+        && waiting.iter().all(|node| node.spec.fires_windows())
+        && (1..=awaited_inputs).contains(&windows)
+        && (windows == 1 || has_one_watermark && !delays_watermark)
 }
 
 /// Returns where a query may choose among equal rows, or gives an approximation.

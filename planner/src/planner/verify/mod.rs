@@ -9,15 +9,16 @@ use arrow::row::{RowConverter, SortField};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, cast, ident};
 use rainstorm_catalog::{
-    MaterializedView, Relation, TableDefinition, TableKind, relation_sql, undeclared,
+    Catalog, MaterializedView, Relation, TableDefinition, TableKind, relation_sql, undeclared,
 };
 use rainstorm_core::connector::capability::{Verification, document_schema};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkSpec, SinkTarget};
+use rainstorm_core::time::TimestampMs;
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
-use super::ScriptPlanner;
 use super::inputs::session_of;
+use super::{Planner, ScriptPlanner};
 use crate::bind::{RowOrder, bind_query};
 use crate::context::{QueryContext, Session};
 use crate::diagnose::from_datafusion;
@@ -50,6 +51,33 @@ fn as_compared(table: &TableDefinition, verification: &dyn Verification) -> Tabl
     }
 }
 
+impl Planner {
+    /// Plans the first query of a view's [`RowCheck`] with only the windows that have fired at a watermark.
+    ///
+    /// # Errors
+    /// If the view cannot be verified.
+    #[doc(hidden)]
+    pub fn fired_rows(
+        &self,
+        catalog: &Catalog,
+        id: &str,
+        watermark: TimestampMs,
+    ) -> Result<Arc<BatchQuery>, SqlErrors> {
+        let _others = privileges::unrestricted();
+        let view = catalog.view_with_id(id).ok_or_else(|| internal("the view has been dropped"))?;
+        let planner = ScriptPlanner::new(self, session_of(catalog), "/");
+        let view = planner.view_of_kind(
+            &Ident::with_quote('`', &view.name),
+            "materialized view",
+            false,
+        )?;
+        match planner.method_of(&view, Some(watermark))? {
+            Method::Rows(check) => Ok(Arc::clone(&check.queries[0])),
+            _ => Err(internal("the view has changed")),
+        }
+    }
+}
+
 impl ScriptPlanner<'_> {
     pub(super) fn verify(
         &mut self,
@@ -61,7 +89,7 @@ impl ScriptPlanner<'_> {
         self.check_timeline("VERIFY", name.span)?;
         let view =
             self.view_of_kind(name, if is_sink { "sink" } else { "materialized view" }, repairs)?;
-        let method = self.method_of(&view).map_err(|errors| {
+        let method = self.method_of(&view, None).map_err(|errors| {
             let cause = errors.0.first().map_or("", |error| &error.message);
             let code = errors.0.first().map_or(SqlErrorCode::InvalidStatement, |error| error.code);
             SqlError::at(code, name.span, format!("cannot verify {view}: {cause}"))
@@ -88,8 +116,13 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    fn method_of(&self, view: &MaterializedView) -> Result<Method, SqlErrors> {
+    fn method_of(
+        &self,
+        view: &MaterializedView,
+        fired_at: Option<TimestampMs>,
+    ) -> Result<Method, SqlErrors> {
         let mut session = self.session_of_view(view)?;
+        session.settings.fired_at = fired_at;
         if view.table.is_sink() && view.table.sink_verification().is_none() {
             return Ok(Method::None(
                 "only a table in PostgreSQL, Iceberg, OpenSearch, Elasticsearch or Redis can be read back".to_owned(),
@@ -134,7 +167,12 @@ impl ScriptPlanner<'_> {
         let own = self
             .resolved(&session, &format!("SELECT * FROM {}", identifier_sql(&view.table.name)))?;
         let queries = [expected, self.batch_query(&session, &own)?];
-        let check = RowCheck { doubt: doubts::of_ties(&bound), ..self.row_check(view, queries) };
+        let timed_sources = doubts::timed_sources(&job.graph).map(|source| source.id).collect();
+        let check = RowCheck {
+            doubt: doubts::of_ties(&bound),
+            timed_sources,
+            ..self.row_check(view, queries)
+        };
         let columns = view.table.schema();
         sorted(check, Some(&columns), &columns, &[])
     }
@@ -200,6 +238,7 @@ impl ScriptPlanner<'_> {
             floats: Vec::new(),
             key_length: 0,
             doubt: None,
+            timed_sources: Vec::new(),
             sink: None,
             memory_budget_bytes: self.session.settings.job_settings().memory_budget_bytes,
         }

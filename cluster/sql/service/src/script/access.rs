@@ -10,8 +10,7 @@ use rainstorm_core::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::steps::PipelineStep;
-use rainstorm_planner::steps::Step;
+use rainstorm_planner::steps::{PipelineId, PipelineStep, Step};
 use rainstorm_planner::syntax::SecretCommand;
 use rainstorm_planner::users::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Job};
@@ -19,8 +18,7 @@ use rainstorm_proto::client::{ExecuteRequest, Job};
 use super::{ScriptRun, Scripts};
 use crate::events::Stop;
 use crate::job_names;
-use crate::planning::VIEW_VARIABLE;
-use crate::planning::{Planned, ScriptPlanner};
+use crate::planning::{Planned, ScriptPlanner, VIEW_VARIABLE};
 use crate::users::{check_owner, denied, logged_name};
 
 impl Scripts {
@@ -65,7 +63,9 @@ impl Scripts {
         let mut names = BTreeSet::new();
         for step in &planned.steps {
             match step {
-                Step::StopJob { name } | Step::AlterJob { name, .. } => {
+                Step::StopJob { name }
+                | Step::AlterJob { name, .. }
+                | Step::Pipeline(PipelineStep::ResetWatermark(PipelineId::Job(name))) => {
                     let jobs = self.listed_as(name);
                     if jobs.is_empty() {
                         // By the time that the step runs, the name could be another's.
@@ -238,6 +238,9 @@ pub(super) fn log_ddl(planned: &Planned) {
             }
             Step::Pipeline(PipelineStep::Verify(verify)) if verify.repairs => {
                 format!("REPAIR of {}", verify.name)
+            }
+            Step::Pipeline(PipelineStep::ResetWatermark(id)) => {
+                format!("RESET WATERMARK of {id:?}")
             }
             Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),

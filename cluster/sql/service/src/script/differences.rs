@@ -35,6 +35,8 @@ pub(super) struct Outcome {
     pub(super) lossy_rows: u64,
     /// Describes what those rows have lost.
     pub(super) losses: Vec<String>,
+    /// Describes the late rows that a view lacks.
+    pub(super) late_rows: Option<String>,
     is_repaired: bool,
     /// Why its rows may rightly differ.
     pub(super) doubt: Option<String>,
@@ -63,6 +65,10 @@ impl Outcome {
         if self.doubt.is_some() { 0 } else { self.counts.iter().sum::<u64>() + self.lossy_rows }
     }
 
+    pub(super) fn has_only_extra_rows(&self) -> bool {
+        matches!(self.counts, [0, extra] if extra > 0)
+    }
+
     /// Returns whether a repair has any rows to correct.
     pub(super) fn needs_repair(&self) -> bool {
         self.doubt.is_none() && self.counts != [0, 0]
@@ -72,7 +78,13 @@ impl Outcome {
     pub(super) fn after_repair(self, mut second: Self) -> Self {
         match second.verdict() {
             Verdict::Equal => {
-                return Self { is_repaired: true, lossy_rows: 0, losses: Vec::new(), ..self };
+                return Self {
+                    is_repaired: true,
+                    lossy_rows: 0,
+                    losses: Vec::new(),
+                    late_rows: second.late_rows,
+                    ..self
+                };
             }
             Verdict::Unverifiable => {
                 second.doubt =
@@ -147,6 +159,9 @@ pub(super) fn verify_rows(outcomes: &[Outcome]) -> Result<RecordBatch> {
                 ],
                 [None; 2],
             ));
+        }
+        if let Some(late) = &outcome.late_rows {
+            rows.push(([Some(name), Some("late"), Some(late)], [None; 2]));
         }
         for loss in &outcome.losses {
             rows.push(([Some(name), Some("lost"), Some(loss)], [None; 2]));

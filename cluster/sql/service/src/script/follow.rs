@@ -35,6 +35,7 @@ impl ScriptRun {
         }
         let (mut rows_end, mut suspected_intervals) = (false, 0);
         let (mut notices, mut was_waiting) = (Notices::new(self.session.quoting), false);
+
         let mut next_progress = self.scripts.node.clock.instant();
         let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
         loop {
@@ -62,6 +63,7 @@ impl ScriptRun {
                 || !plan.bounded && suspected_intervals > SUSPICION_INTERVALS;
             job.take_input_warnings(has_read_enough);
             notices.send_warnings(job, events).await?;
+            notices.send_late_rows(job, plan.bounded, events).await?;
             match step {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {

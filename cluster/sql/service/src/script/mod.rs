@@ -60,6 +60,7 @@ pub(crate) mod sessions;
 pub(crate) mod sources;
 mod split;
 mod start;
+mod status;
 mod step;
 pub(crate) mod stop;
 mod subscribe;
@@ -68,6 +69,7 @@ pub(crate) mod transaction;
 mod verify;
 mod versions;
 pub(crate) mod views;
+mod watermarks;
 pub(crate) mod write;
 
 use std::collections::BTreeMap;

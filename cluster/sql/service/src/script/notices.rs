@@ -5,6 +5,7 @@ use std::time::Duration;
 use rainstorm_base::time::Instant;
 use rainstorm_core::connector;
 use rainstorm_master::registry::job::Job;
+use rainstorm_master::registry::late_rows::{REMEDY, lacks};
 use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::Progress;
 use rainstorm_proto::client::execute_event::Event;
@@ -28,6 +29,7 @@ pub(super) struct Notices {
     quoting: Quoting,
     warnings: usize,
     restarts: usize,
+    knows_late_rows: bool,
     wait: Option<Wait>,
 }
 
@@ -43,6 +45,24 @@ struct Wait {
 impl Notices {
     pub(super) fn new(quoting: Quoting) -> Self {
         Self { quoting, ..Self::default() }
+    }
+
+    /// Warns once of late rows. A client reports those of a bounded job itself, unless some are only partly late.
+    pub(super) async fn send_late_rows(
+        &mut self,
+        job: &Job,
+        is_bounded: bool,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let has_ended = job.state().is_end();
+        let late =
+            job.event_time().filter(|late| !is_bounded || has_ended && late.partly_late_rows > 0);
+        let Some(lacks) = late.filter(|_| !self.knows_late_rows).and_then(lacks) else {
+            return Ok(());
+        };
+        self.knows_late_rows = true;
+        let when = if has_ended { "" } else { " so far" };
+        send(events, Event::Warning(format!("the result {lacks}{when}; {REMEDY}"))).await
     }
 
     /// Sends the job's new warnings about its input.

@@ -7,7 +7,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use futures::FutureExt as _;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::Error;
-use rainstorm_planner::steps::PipelineStep;
+use rainstorm_planner::steps::{PipelineId, PipelineStep};
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
@@ -26,12 +26,14 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
             Some(Arc::new(Schema::new(vec![Field::new("plan", DataType::Utf8View, false)])))
         }
         PipelineStep::Diff { schema, .. } => Some(Arc::clone(schema)),
+        PipelineStep::Status(_) => Some(super::status::columns()),
         PipelineStep::ShowSinks(_) => Some(sink_columns()),
         PipelineStep::ShowSources => Some(source_columns()),
         PipelineStep::Verify(_) => Some(verify_columns()),
         PipelineStep::ShowHistory(_) => Some(history_columns()),
         PipelineStep::Draft { .. }
         | PipelineStep::Apply(_)
+        | PipelineStep::ResetWatermark(_)
         | PipelineStep::CheckPython(_)
         | PipelineStep::CreateExternal { .. }
         | PipelineStep::SetHistory(..)
@@ -51,6 +53,7 @@ pub(super) fn changes_catalog(step: &PipelineStep) -> bool {
                 | PipelineStep::CreateExternal { .. }
                 | PipelineStep::FlushSource(_)
                 | PipelineStep::TerminateSession(_)
+                | PipelineStep::ResetWatermark(PipelineId::Job(_))
         )
 }
 
@@ -98,6 +101,8 @@ impl ScriptRun {
             PipelineStep::Source { id, awaited, is_new } => {
                 self.await_source(id, awaited, *is_new, events).boxed()
             }
+            PipelineStep::Status(id) => self.explain_status(id, events).boxed(),
+            PipelineStep::ResetWatermark(id) => self.reset_watermark(id, events).boxed(),
             PipelineStep::FlushSource(id) => self.flush_source(id, events).boxed(),
             PipelineStep::Verify(verify) => self.verify(verify, events).boxed(),
             PipelineStep::WarnOfOtherRows(check) => self.warn_of_other_rows(check, events).boxed(),

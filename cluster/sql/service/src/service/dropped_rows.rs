@@ -1,5 +1,6 @@
 //! Tells the user about the rows that jobs dropped.
 
+use rainstorm_master::registry::late_rows::{REMEDY, REMEDY_FOR_STORED};
 use rainstorm_proto::client::Progress;
 
 /// Returns warnings and notes about the rows that the jobs dropped, as lines of the form
@@ -35,6 +36,11 @@ pub fn dropped_row_notes(reports: &[Progress]) -> String {
             "keys had several rows; the last row of each was kept",
         ),
         note("note", |it| it.late_rows, "late row was dropped", "late rows were dropped"),
+        if reports.iter().any(|report| report.late_rows > 0) {
+            format!("note: {REMEDY}; {REMEDY_FOR_STORED}\n")
+        } else {
+            String::new()
+        },
         note(
             "note",
             |it| it.untimed_rows,

@@ -3,8 +3,7 @@
 //! A bounded result consists of its final rows, and an unbounded result of its changes.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -24,8 +23,7 @@ use super::dropped_rows::dropped_row_notes;
 use super::error::{Result, StatementError};
 use super::leader::Leader;
 pub(super) use crate::answer::schema_of;
-use crate::answer::{FinalRows, PendingRows, split_weights};
-use crate::answer::{ORIGIN, position_text};
+use crate::answer::{FinalRows, ORIGIN, PendingRows, position_text, split_weights};
 use crate::script::write::Written;
 
 /// How a client reads a result.
@@ -160,6 +158,11 @@ impl Execution {
         self.result.as_ref().map(|result| &result.started)
     }
 
+    /// Returns the id of its job, once that has started.
+    pub fn job_id(&self) -> Option<&str> {
+        Some(self.progress.job_id.as_str()).filter(|id| !id.is_empty())
+    }
+
     /// Returns the position that a subscription has at a timestamp.
     pub fn position(&self, at: u64) -> Option<String> {
         Some(position_text(at, self.result.as_ref()?.origin.as_ref()?))
@@ -247,7 +250,8 @@ impl Execution {
             }
             Some(Event::Message(message)) => self.messages.push(message),
             Some(Event::Complete(at)) => self.ready.push_back(Output::Complete(at)),
-            Some(Event::JobStarted(_) | Event::Failed(_)) | None => {}
+            Some(Event::JobStarted(started)) => self.progress.job_id = started.job_id,
+            Some(Event::Failed(_)) | None => {}
         }
         Ok(())
     }

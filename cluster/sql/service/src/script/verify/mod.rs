@@ -8,6 +8,7 @@ mod merge;
 mod queries;
 mod repair;
 mod sharing;
+mod windows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,7 +43,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const NOT_KEPT: &str = "the table has not kept some corrections; check its triggers, its row security policies \
     and its other writers";
 
-/// Keeps a sink from writing.
+/// Keeps a sink from writing, or a view from firing further windows.
 struct Pause(Arc<Timeline>, String);
 
 impl Drop for Pause {
@@ -119,6 +120,9 @@ impl ScriptRun {
         };
         let mut outcome =
             self.compare(name, check, (&queries, pause), Pass::Nothing, events).await?.0;
+        if !check.timed_sources.is_empty() {
+            self.describe_windows(check, &mut outcome).boxed().await?;
+        }
         if let Some(doubt) = check.doubt.as_ref().filter(|_| outcome.doubt.is_none()) {
             let is_equal = outcome.verdict() == Verdict::Equal;
             outcome.doubt = Some(if is_equal {
@@ -293,11 +297,14 @@ impl ScriptRun {
     /// Prepares both queries, or else says why the view or the sink cannot be compared now.
     async fn sides(&self, check: &RowCheck, repairs: bool) -> Result<Result<Sides, String>, Stop> {
         let timeline = self.scripts.timeline().await?;
-        let (read, pause) = match self.read_with_view(check, repairs, &timeline).await? {
+        let (read, mut pause) = match self.read_with_view(check, repairs, &timeline).await? {
             Ok(read) => read,
             Err(reason) => return Ok(Err(reason)),
         };
         let [mut expected, mut actual] = check.queries.clone();
+        if let Some(pause) = pause.take_if(|_| !check.timed_sources.is_empty()) {
+            expected = self.fired_rows(check, pause).boxed().await?;
+        }
         let context = self.scripts.node.connectors.clone();
         let context = Self::prepare_read(
             &mut [&mut expected, &mut actual],
@@ -349,7 +356,8 @@ impl ScriptRun {
             let reader = Reader { floor: Floor::default(), settings, ..self.session.reader() };
             let now = timeline.now();
             reader.floor.raise(now);
-            let pause = view.is_sink().then(|| Pause(Arc::clone(timeline), own.url().to_owned()));
+            let pause = (view.is_sink() || !check.timed_sources.is_empty())
+                .then(|| Pause(Arc::clone(timeline), own.url().to_owned()));
             if let Some(Pause(timeline, url)) = &pause {
                 timeline.pause_at(url, Some(now));
             }

@@ -1,12 +1,13 @@
-//! What statements learn of the rows that views have skipped.
+//! What statements learn of the rows that views have skipped or dropped.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::Materialization;
 use rainstorm_core::Result;
+use rainstorm_master::registry::late_rows::lacks;
 use rainstorm_pipelines::build::State;
 
 use super::builds::url_of;
@@ -26,31 +27,40 @@ impl Pipelines {
         count().unwrap_or(0)
     }
 
-    /// Returns the one warning for a statement that reads these views, if they or their inputs have errors.
+    /// Returns the one warning for a statement that reads these views, if they or their inputs lack rows.
     /// `user` is the reader's identity.
     pub(in crate::script) async fn warning_of_errors(
         &self,
         lineages: &[Lineage],
         user: Option<&str>,
     ) -> Option<String> {
-        let counts: BTreeMap<_, _> = lineages
-            .iter()
-            .flat_map(Lineage::views)
-            .map(|(name, record)| (name, self.error_count(record)))
-            .filter(|(_, count)| *count > 0)
-            .collect();
-        if counts.is_empty() {
+        // Each text comes with its form for a reader who may not see the view.
+        let mut losses = BTreeSet::new();
+        for (name, record) in lineages.iter().flat_map(Lineage::views) {
+            if let count @ 1.. = self.error_count(record) {
+                losses.insert((
+                    name,
+                    format!("{} (see SELECT * FROM ERRORS({name}))", skips(count)),
+                    "skips rows that fail",
+                ));
+            }
+            if let Some(lacks) = lacks(self.late_rows(name, record).await) {
+                losses.insert((
+                    name,
+                    format!("{lacks} ({})", super::late_rows::remedy(name)),
+                    "lacks late rows",
+                ));
+            }
+        }
+        if losses.is_empty() {
             return None;
         }
         let audience = self.planner.audience(user).boxed().await;
-        let parts = counts.into_iter().map(|(name, count)| {
+        let parts = losses.into_iter().map(|(name, text, hidden)| {
             if audience.sees(name) {
-                format!(
-                    "materialized view '{name}' {} (see SELECT * FROM ERRORS({name}))",
-                    skips(count)
-                )
+                format!("materialized view '{name}' {text}")
             } else {
-                "a materialized view skips rows that fail".to_owned()
+                format!("a materialized view {hidden}")
             }
         });
         Some(format!("the result may be incomplete: {}", parts.collect::<Vec<_>>().join(", and ")))

@@ -50,7 +50,6 @@ impl Noted {
         let progress = job.progress();
         for (message, count) in [
             ("malformed rows were skipped", progress.skipped_rows),
-            ("late rows were dropped", progress.late_rows),
             ("rows without event time (NULL) were dropped", progress.untimed_rows),
             ("retractions matched no row", progress.unmatched_retractions),
             ("retractions of expired rows were dropped", progress.expired_retractions),
@@ -69,7 +68,7 @@ impl Noted {
 
 impl Pipelines {
     /// Changes the status of a view, if this build is its newest.
-    fn change_status(&self, build: &Build, change: impl FnOnce(&mut Status)) {
+    pub(super) fn change_status(&self, build: &Build, change: impl FnOnce(&mut Status)) {
         let object = lock(&build.notes).object;
         if let Some(object) = object {
             self.statuses.change(object, change);
@@ -134,6 +133,7 @@ impl Pipelines {
                 for warning in noted.take_news(&job, clock.now_ms()) {
                     pipelines.change_status(&build, |status| status.warn(warning));
                 }
+                pipelines.note_late_rows(&build);
                 if has_ended {
                     return;
                 }

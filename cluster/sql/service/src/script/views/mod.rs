@@ -28,6 +28,7 @@ mod facts;
 mod forbidden;
 pub(crate) mod indexes;
 mod inputs;
+pub(super) mod late_rows;
 mod messages;
 mod moving;
 mod origins;

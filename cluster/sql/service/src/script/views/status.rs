@@ -52,7 +52,7 @@ pub struct ViewStatus {
     pub build_rows_expected: Option<u64>,
     /// The number of rows in `ERRORS(view)`.
     pub error_count: u64,
-    is_complete: bool,
+    pub(in crate::script) is_complete: bool,
 }
 
 impl ViewStatus {

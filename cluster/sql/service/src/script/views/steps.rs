@@ -9,6 +9,7 @@ use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::JobState;
+use rainstorm_master::registry::late_rows::{REMEDY, lacks};
 use rainstorm_pipelines::build::{Failure, State};
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{ViewAction, ViewStep};
@@ -68,7 +69,7 @@ impl ScriptRun {
 
     /// Waits, for as long as a query would, until a view has the writes that it has missed. Its readers
     /// are no longer warned that it is suspended.
-    async fn await_writes(&self, name: &str) -> Result<(), Stop> {
+    pub(in crate::script) async fn await_writes(&self, name: &str) -> Result<(), Stop> {
         let (scripts, mut reader) = (&self.scripts, self.session.reader());
         let catalog = &scripts.planner.catalog.snapshot().await?.catalog;
         let is_served = |view: &&Arc<_>| {
@@ -119,18 +120,9 @@ impl Pipelines {
                 self.report_build(&step.name, &build, &mut notices, audience, events).await?;
             }
             if has_acted? {
-                let errors =
-                    self.error_count(&Materialization { served: Some(record.build), ..record });
-                if is_building && errors > 0 {
-                    let title = title(&self.planner.catalog.snapshot().await?.catalog, &step.name);
-                    send(
-                        events,
-                        Event::Warning(format!(
-                            "{title} {}, which ERRORS lists",
-                            errors::skips(errors)
-                        )),
-                    )
-                    .await?;
+                if is_building {
+                    let built = Materialization { served: Some(record.build), ..record };
+                    Box::pin(self.warn_of_missing_rows(&step.name, &built, events)).await?;
                 }
                 return Ok(());
             }
@@ -140,6 +132,24 @@ impl Pipelines {
                 () = self.node.clock.sleep(NOTICE_INTERVAL), if is_building => {}
             }
         }
+    }
+
+    /// Tells the creator of a build about the rows that it has skipped or dropped.
+    pub(super) async fn warn_of_missing_rows(
+        &self,
+        name: &str,
+        record: &Materialization,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let errors = self.error_count(record);
+        let skips = (errors > 0).then(|| format!("{}, which ERRORS lists", errors::skips(errors)));
+        let lacks =
+            lacks(self.late_rows(name, record).await).map(|lacks| format!("{lacks}; {REMEDY}"));
+        for text in skips.into_iter().chain(lacks) {
+            let title = title(&self.planner.catalog.snapshot().await?.catalog, name);
+            send(events, Event::Warning(format!("{title} {text}"))).await?;
+        }
+        Ok(())
     }
 
     /// Rebuilds a view with joins that store their rows.

@@ -62,7 +62,7 @@ impl Lineage {
     }
 
     /// Returns the views whose skipped rows a reader lacks. A reader of `ERRORS(view)` has those of that view.
-    pub(super) fn views(&self) -> &[(String, Materialization)] {
+    pub(in crate::script) fn views(&self) -> &[(String, Materialization)] {
         if self.is_of_errors { self.inputs() } else { &self.views }
     }
 
