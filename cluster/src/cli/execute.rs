@@ -4,9 +4,6 @@ use std::fmt::Write as _;
 use std::io;
 use std::time::Duration;
 
-use arrow::array::{AsArray, Int8Array, RecordBatch};
-use arrow::datatypes::{Int8Type, SchemaRef};
-use arrow::ipc::reader::StreamReader;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use rainstorm_builtin::print;
 use rainstorm_net::failure::describe_failure;
@@ -20,12 +17,14 @@ use rainstorm_proto::session::{RunEvent, RunRequest};
 use rainstorm_sql_service::dropped_row_notes;
 use tonic::{Code, Status};
 
+use super::batches::{read_ipc, split_weights};
 use super::connect::ClusterClient;
 use super::error::CliError;
 use super::interrupt::Interrupt;
 use super::login::ClientConnection;
 use super::output::{Destination, Expanded, Format, RowWriter};
 use super::progress::ProgressLine;
+use super::silence::Silence;
 use super::sql_errors;
 use super::stderr::write_stderr;
 
@@ -192,7 +191,7 @@ pub(crate) async fn execute(
     let work = async {
         let events = start(connection, request, view.format).await;
         let events = events.map_err(|status| lost(&connection.address, &status))?;
-        follow(events, &connection.address, &text, view).await
+        follow(events, connection, &text, view).await
     };
     // The master cancels what still runs when the stream of events is dropped.
     let outcome = tokio::select! {
@@ -266,10 +265,11 @@ fn lost(address: &str, status: &Status) -> io::Error {
 
 async fn follow(
     mut events: Events,
-    address: &str,
+    connection: &ClusterClient,
     text: &str,
     view: &mut ResultView,
 ) -> io::Result<Outcome> {
+    let mut silence = Silence::new(text);
     loop {
         let next = match view.flush_delay() {
             Some(Duration::ZERO) => {
@@ -285,7 +285,14 @@ async fn follow(
                 };
                 next
             }
-            None => events.try_next().await,
+            None => tokio::select! {
+                biased;
+                next = events.try_next() => next,
+                () = silence.elapsed(), if view.is_interactive => {
+                    silence.explain(connection).await.inspect(|note| view.note(note));
+                    continue;
+                }
+            },
         };
         let (event, is_folded) = match next {
             Ok(Some(RunEvent { event: Some(ExecuteEvent { event: Some(event) }), is_folded })) => {
@@ -297,8 +304,9 @@ async fn follow(
                     "the master closed the result stream before the statement finished",
                 ));
             }
-            Err(status) => return Err(lost(address, &status)),
+            Err(status) => return Err(lost(&connection.address, &status)),
         };
+        silence.observe(&event);
         if let Some(outcome) = view.show(event, text)? {
             return Ok(outcome);
         }
@@ -447,26 +455,6 @@ impl ResultView {
     }
 }
 
-fn read_ipc(bytes: &[u8]) -> io::Result<(SchemaRef, Vec<RecordBatch>)> {
-    let reader = StreamReader::try_new(bytes, None).map_err(io::Error::other)?;
-    let schema = reader.schema();
-    let batches = reader.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
-    Ok((schema, batches))
-}
-
-/// Splits off the weights, which follow the announced `columns` if rows may be retracted.
-fn split_weights(
-    batch: RecordBatch,
-    columns: usize,
-) -> io::Result<(RecordBatch, Option<Int8Array>)> {
-    if batch.num_columns() <= columns {
-        return Ok((batch, None));
-    }
-    let weights = batch.column(columns).as_primitive_opt::<Int8Type>().cloned();
-    let rows = batch.project(&(0..columns).collect::<Vec<_>>()).map_err(io::Error::other)?;
-    Ok((rows, weights))
-}
-
 fn explain(failed: &Failed, name: &str, text: &str) -> String {
     let mut drawn = String::new();
     let width = terminal_size::terminal_size_of(io::stderr());
@@ -566,6 +554,8 @@ mod tests {
         assert_eq!(
             dropped_row_notes(&view.reports),
             "warning: 1 malformed row was skipped\nnote: 12 late rows were dropped\n\
+             note: to accept such rows, delay the WATERMARK or add ALLOW LATENESS to the query; \
+             to count every stored row, SET 'table.exec.source.hold-watermark' = 'true'\n\
              note: 1 row without event time (NULL) was dropped\n"
         );
     }

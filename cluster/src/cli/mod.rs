@@ -19,6 +19,7 @@
 //! | `logging`, `stderr`, `terminal` | log lines, messages and terminal modes |
 
 mod args;
+mod batches;
 mod command;
 mod config;
 mod connect;
@@ -34,6 +35,7 @@ mod progress;
 mod repl;
 mod request;
 mod session;
+mod silence;
 mod sql_errors;
 mod stderr;
 mod terminal;

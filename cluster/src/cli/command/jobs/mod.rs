@@ -13,7 +13,7 @@ use arrow::array::{
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use arrow::error::ArrowError;
-use rainstorm_master::registry::late_rows::explain;
+use rainstorm_master::registry::late_rows::{REMEDY, explain};
 use rainstorm_proto::client::{
     CancelJobRequest, Checkpoint, Job, ListJobsRequest, RemoveJobsRequest, RemoveSavepointRequest,
     SavepointRequest,
@@ -36,6 +36,7 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     if let Some(JobsCommand::Remove { name, target }) = &jobs.command {
         return remove(name, target, context).await;
     }
+    let jobs = &with_job_of_view(jobs, context).await;
     if jobs.watch {
         return watch(jobs, context).await;
     }
@@ -56,8 +57,7 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     let reply = context.interrupt.begin().or_interrupted(list).await?.into_inner();
     let failed = |error: ArrowError| CliError::failed("cannot show jobs", &error);
     if let Some(name) = &jobs.job {
-        let named = |job: &&Job| job.id == *name || job.name == *name;
-        let job = reply.jobs.iter().find(named);
+        let job = reply.jobs.first();
         let job = job.ok_or_else(|| CliError::new(format!("job {name} does not exist")))?;
         return show_job(job, jobs.format);
     }
@@ -71,6 +71,20 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+/// Replaces the name of a view with that of its job, for the options that look for a job themselves.
+async fn with_job_of_view(jobs: &Jobs, context: &Context) -> Jobs {
+    let find = async {
+        let name = jobs.job.clone().filter(|_| jobs.watch || jobs.sql || jobs.events)?;
+        let mut client = connect_running(&jobs.target, context).await.ok()?.client;
+        let reply = client
+            .list_jobs(ListJobsRequest { name: name.clone(), with_tasks: false })
+            .await
+            .ok()?;
+        reply.into_inner().jobs.pop().filter(|job| job.id != name).map(|job| job.name)
+    };
+    Jobs { job: find.await.or_else(|| jobs.job.clone()), ..jobs.clone() }
 }
 
 /// Takes a savepoint and prints its path, or removes a savepoint.
@@ -102,6 +116,11 @@ fn show_job(job: &Job, format: Format) -> Result<()> {
     let mut text = format_batch(&brief(&all).map_err(failed)?, format)?;
     if !job.sources.is_empty() {
         text.extend(format_batch(&sources::table(&job.sources).map_err(failed)?, format)?);
+    }
+    if job.late_rows > 0 {
+        text.extend(
+            format!("late rows that its result lacks: {}; {REMEDY}\n", job.late_rows).bytes(),
+        );
     }
     for sentence in explain(&job.watermarks) {
         text.extend(format!("{sentence}\n").bytes());
