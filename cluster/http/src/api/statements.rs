@@ -400,7 +400,11 @@ fn announcement(columns: &Columns, execution: &Execution) -> Value {
         })
         .collect();
     let (columns, bounded) = (json_columns(columns), columns.is_bounded);
-    json!({ "columns": columns, "bounded": bounded, "changes": has_changes, "order_by": order_by })
+    let mut described = json!({ "columns": columns, "bounded": bounded, "changes": has_changes, "order_by": order_by });
+    if let Some(job) = execution.job_id().filter(|_| !bounded) {
+        described["job"] = job.into();
+    }
+    described
 }
 
 fn event(name: &str, json: &str) -> String {

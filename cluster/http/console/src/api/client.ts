@@ -74,7 +74,7 @@ export async function query<T>(sql: string, options: Options = {}): Promise<T[]>
 export function queryAsText(
   sql: string,
   signal: AbortSignal,
-): Promise<{ columns: Column[]; rows: Row[] }> {
+): Promise<{ columns: Column[]; rows: Row[]; warnings: string[] }> {
   return call("statements", { body: { sql, strings: true, settings: BATCH }, signal });
 }
 

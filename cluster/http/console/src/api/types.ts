@@ -30,6 +30,8 @@ export interface Announcement {
   bounded: boolean;
   changes: boolean;
   order_by: SortKey[];
+  /** The job of an unbounded query. */
+  job?: string;
 }
 
 export interface Job {

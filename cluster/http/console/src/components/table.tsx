@@ -12,7 +12,7 @@ export interface TableProps<T> {
   columns: TableColumn<T>[];
   /** `undefined` while the rows are loading. */
   rows: T[] | undefined;
-  empty: string;
+  empty: string | JSX.Element;
   /** Keeps the focus on its row when rows are inserted. */
   keyOf?: (row: T) => string;
 }
@@ -40,7 +40,8 @@ export function Table<T>({ label, columns, rows, empty, keyOf }: TableProps<T>):
           ))}
         </tbody>
       </table>
-      {!rows?.length && <p class="empty">{rows ? empty : "Loading…"}</p>}
+      {!rows?.length &&
+        (typeof empty === "string" ? <p class="empty">{rows ? empty : "Loading…"}</p> : empty)}
     </div>
   );
 }

@@ -9,6 +9,7 @@ import { queryAsText } from "../api/client";
 import type { Column, Row } from "../api/types";
 import { Chart } from "../components/chart";
 import { Badge, PollFailure } from "../components/parts";
+import { isAboutLateRows } from "../components/status";
 import { count, duration, identifier, plural } from "../format";
 import { usePoll } from "../poll";
 import { link } from "../route";
@@ -25,6 +26,7 @@ const TILE_BARS_MAX = 12;
 interface Sample {
   columns: Column[];
   rows: Row[];
+  warnings: string[];
 }
 
 export function LivePage({ page }: { page: number }): JSX.Element {
@@ -87,6 +89,9 @@ function Tile({ view: { name, comment, status } }: { view: Relation }): JSX.Elem
       <div class="tile-content">
         {status?.error && <div class="notice bad">{status.error}</div>}
         <PollFailure error={error} />
+        {data?.warnings.filter(isAboutLateRows).map((warning) => (
+          <div class="notice warn">{warning}</div>
+        ))}
         {data && <Rows name={name} {...data} />}
         {!data && !error && <p class="empty">{isBuilding ? "No rows yet." : "Loading…"}</p>}
       </div>
@@ -107,7 +112,7 @@ function Rows({ name, columns, rows }: Sample & { name: string }): JSX.Element {
   return typeof chart === "object" && chart.x.values.length > 1 ? (
     <Chart label={name} height={215} data={chart} />
   ) : (
-    <ResultTable label={name} columns={columns} rows={rows} />
+    <ResultTable label={name} columns={columns} rows={rows} subject={identifier(name)} />
   );
 }
 
@@ -123,9 +128,9 @@ async function loadSample(name: string, signal: AbortSignal): Promise<Sample> {
   // The columns are read each time, because the view may have been replaced.
   const time = (await select("LIMIT 0")).columns.findIndex(isTime);
   const order = time < 0 ? "" : `ORDER BY ${time + 1} DESC NULLS LAST`;
-  const { columns, rows } = await select(`${order} LIMIT ${TILE_ROWS_MAX}`);
+  const { columns, rows, warnings } = await select(`${order} LIMIT ${TILE_ROWS_MAX}`);
   const keys = time < 0 ? [] : [{ column: time, descending: true, nulls_first: false }];
-  return { columns, rows: sorted(columns, rows, keys) };
+  return { columns, rows: sorted(columns, rows, keys), warnings };
 }
 
 let lastTurn: Promise<unknown> = Promise.resolve();

@@ -83,6 +83,12 @@ function Details({ history }: { history: History }): JSX.Element {
   return (
     <>
       {job.error && <div class="notice bad">{job.error}</div>}
+      {job.late_rows > 0 && (
+        <div class="notice warn">
+          The result lacks {count(job.late_rows)} late {job.late_rows === 1 ? "row" : "rows"}. To
+          accept such rows, delay the WATERMARK or add ALLOW LATENESS to the query.
+        </div>
+      )}
       {job.sources.map((source) => (
         <HeldWatermark job={job} source={source} />
       ))}

@@ -15,15 +15,19 @@ interface Props {
   run: Run;
   /** The name of a downloaded file, without its extension. */
   fileName: string;
+  /** The materialized view that the run watches, as SQL. */
+  watched?: string;
 }
 
-export function Outcome({ run, fileName }: Props): JSX.Element {
+export function Outcome({ run, fileName, watched }: Props): JSX.Element {
   const { state, notes, error, isPlan, statementCount } = run;
   const [chosen, setChosen] = useState("Table");
   const views = [...(run.result ? ["Table", "Chart"] : []), ...(run.changes ? ["Changes"] : [])];
   const view = views.includes(chosen) ? chosen : views[0];
   const result = view === "Changes" ? run.changes : run.result;
   const rows = result?.rows() ?? [];
+  const job = state === "running" && !run.changes ? result?.announcement.job : undefined;
+  const subject = watched ?? (job && `JOB '${job}'`);
   const View = view === "Chart" ? ResultChart : ResultTable;
   return (
     <>
@@ -69,7 +73,7 @@ export function Outcome({ run, fileName }: Props): JSX.Element {
               {rows.map((row) => row.join("\n")).join("\n")}
             </pre>
           ) : (
-            <View columns={result.columns} rows={rows} />
+            <View columns={result.columns} rows={rows} subject={subject} />
           )}
         </div>
       )}

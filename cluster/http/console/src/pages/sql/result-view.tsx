@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Column, Row } from "../../api/types";
 import { Chart } from "../../components/chart";
+import { NoRows } from "../../components/status";
 import { Table, type TableColumn } from "../../components/table";
 import { count } from "../../format";
 import { chartOf } from "./chart-data";
@@ -14,11 +15,14 @@ const PAGE_ROWS = 200;
 interface Props {
   columns: Column[];
   rows: Row[];
+  /** The view or the job whose status explains an empty result, as SQL. */
+  subject?: string;
 }
 
 export function ResultTable({
   columns,
   rows,
+  subject,
   label = "Result",
 }: Props & { label?: string }): JSX.Element {
   const [limit, setLimit] = useState(PAGE_ROWS);
@@ -29,7 +33,12 @@ export function ResultTable({
   ]);
   return (
     <div class="result">
-      <Table label={label} columns={cells} rows={rows.slice(0, limit)} empty="No rows." />
+      <Table
+        label={label}
+        columns={cells}
+        rows={rows.slice(0, limit)}
+        empty={subject ? <NoRows subject={subject} /> : "No rows."}
+      />
       {rows.length > limit && (
         <p class="empty">
           {count(limit)} of {count(rows.length)} rows are shown.{" "}

@@ -6,6 +6,7 @@ import { type Relation, type Status, loadRelations, target } from "../../api/cat
 import { type ApiError, OWN_DIALECT, query, toApiError } from "../../api/client";
 import type { Session } from "../../api/types";
 import { Badge, Failure, Figures, Panel, PollFailure } from "../../components/parts";
+import { isAboutLateRows } from "../../components/status";
 import { Table } from "../../components/table";
 import { duration, identifier } from "../../format";
 import { usePoll } from "../../poll";
@@ -119,11 +120,14 @@ function Watch({ relation: { name, status } }: { relation: Relation }): JSX.Elem
     if (isVisible) watch();
     return stop;
   }, [isVisible, isBuilding]);
-  // The warnings are about the view's state. The page has that, and they would outlast it.
-  const shown = run && status ? { ...run, notes: [] } : run;
+  // Other warnings are about the view's state. The page has that, and they would outlast it.
+  const shown =
+    run && status ? { ...run, notes: run.notes.filter((note) => isAboutLateRows(note.text)) } : run;
   return (
     <div class="stack">
-      {shown && <Outcome run={shown} fileName={name} />}
+      {shown && (
+        <Outcome run={shown} fileName={name} watched={status ? identifier(name) : undefined} />
+      )}
       {run?.state === "failed" && <button onClick={watch}>Watch again</button>}
     </div>
   );
