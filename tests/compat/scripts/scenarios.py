@@ -12,6 +12,7 @@ import ordered
 import running_views
 import semantics
 import views
+import windows
 from checkpoints import describe_state, latest_manifests
 from cluster import Cluster, checkpoint_of, wait_until
 from jobs import Job
@@ -685,6 +686,18 @@ class ViewsCorrectedIn5(CorrectedViews):
     views = semantics.VIEWS_CORRECTED_IN_5
 
 
+class UpdatingWindows(CorrectedViews):
+    """Views with each EMIT policy, late rows, and a watermark that has been reset."""
+
+    views = windows.VIEWS
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(windows.BEFORE_STOP)
+
+    def commands(self) -> list[Command]:
+        return [["sql", "-c", windows.AFTER_STOP]]
+
+
 class Pipeline(Scenario):
     """A replaced view, dependents that lack its replacement, a draft and a dropped column."""
 
@@ -1161,6 +1174,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         LaterCorrections("casts", semantics.CORRECTED_IN_4),
         CorrectedViews("corrected_views"),
         ViewsCorrectedIn5("orders_and_errors"),
+        UpdatingWindows("updating_windows"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),
