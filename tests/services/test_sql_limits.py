@@ -62,6 +62,10 @@ STATEMENTS = {
 QUERIES = {
     "unions": " UNION ".join(["SELECT n FROM t WHERE id = 1"] * LEVELS),
     "subqueries": nested("SELECT n FROM (", "SELECT n FROM t WHERE id = 1", ") AS s"),
+    "nested subqueries": nested("SELECT (", "SELECT n FROM t", ") FROM t", 14 if IS_LONG else 8),
+    "bytes": f"SELECT n FROM t WHERE s <> '{'y' * ((16 << 20) - 1000 if IS_LONG else 1 << 20)}'",
+    "selects": f"WITH a AS ({' UNION ALL '.join(['SELECT 1 AS n'] * (68 if IS_LONG else 12))}) "
+    f"SELECT min(n) FROM ({' UNION ALL '.join(['SELECT n FROM a'] * 68)}) AS b",
     "joins": "SELECT t.n FROM t"
     + "".join(f" JOIN t AS t{k} ON t{k}.id = t.id" for k in range(LEVELS if IS_LONG else 40)),
     "values": f"SELECT min(n) FROM (VALUES {', '.join(['(1)'] * ITEMS)}) AS v (n)",
@@ -116,6 +120,11 @@ def test_the_largest_queries_run(database, name):
     if IS_LONG:
         view = f"CREATE MATERIALIZED VIEW m AS SELECT * FROM ({QUERIES[name]}) AS q (e)"
         assert answer(database, [view, "SELECT e FROM m"]) == [(1,)]
+
+
+def test_the_largest_script_runs(database):
+    statement = f"SELECT n FROM t WHERE s <> '{'y' * ((1 << 20) - 100)}';"
+    assert answer(database, [statement * (64 if IS_LONG else 2)]) == [(1,)]
 
 
 def test_too_many_grouping_sets_are_refused(database):
