@@ -25,6 +25,7 @@ from . import (
     s3,
     scaling,
     sdfs,
+    sessions,
     source,
     spill,
     statements,
@@ -39,6 +40,7 @@ from . import (
 )
 
 MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
+    "sessions": ("many keys: CPU time over DuckDB's", sessions.measure),
     "json-lines": ("JSON lines: rate over DuckDB's", json_files.lines),
     "nested-json": ("nested JSON: µs of CPU time per event", json_files.nested),
     "cores": ("rate on two cores over one", scaling.cores),
