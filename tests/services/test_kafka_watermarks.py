@@ -1,6 +1,7 @@
 """Watermarks, alignment, lag and committed offsets of jobs that read Kafka."""
 
 import json
+import signal
 from collections.abc import Iterable
 from contextlib import closing
 from typing import Any
@@ -166,3 +167,20 @@ def test_a_job_that_waits_for_its_broker_says_so_and_can_be_cancelled(own_broker
     assert "waiting for the splits of table 'events'" in rainstorm.job("copy")["error"]
     rainstorm.run("cancel", "copy")
     assert rainstorm.job("copy")["state"] == "cancelled"
+
+
+def test_a_broker_that_hangs_does_not_advance_the_watermark(own_broker, rainstorm):
+    topic = own_broker.topic()
+    rainstorm.start_cluster()
+    events = table("t", own_broker, topic, ", 'scan.watermark.idle-advance' = '100 ms'")
+    rainstorm.sql(f"""{events.replace("TEMPORARY", "")} CREATE MATERIALIZED VIEW v AS
+        SELECT COUNT(*) AS n FROM TUMBLE(t, ts, INTERVAL '1' MINUTE) GROUP BY window_end""")
+    send(own_broker, topic, 0, [56])
+    wait_until("the row is read", lambda: "read 1 row" in str(rainstorm.sql("EXPLAIN STATUS v")))
+    own_broker.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_until("it notices", lambda: "read topic" in str(rainstorm.sql("EXPLAIN STATUS v")))
+        assert rainstorm.sql("SELECT n FROM v") == []
+    finally:
+        own_broker.process.send_signal(signal.SIGCONT)
+    wait_until("the window fires", lambda: rainstorm.sql("SELECT n FROM v") == [{"n": 1}])

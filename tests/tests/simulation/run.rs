@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tracing_subscriber::EnvFilter;
 
 use crate::clients::writer::Writer;
-use crate::clients::{Client, reader, schema, source, subscriber};
+use crate::clients::{Client, reader, schema, source, subscriber, windows};
 use crate::cluster::{Cluster, FAULTS, Fault};
 use crate::connector::Database;
 use crate::model::{Model, WRITERS};
@@ -141,6 +141,12 @@ impl Run {
                 reader::read_at_random(&mut client).await;
             }
         }));
+        let mut client = self.client("windows");
+        actors.push(self.spawn(async move {
+            while continues_after(0..2500).await {
+                windows::append_at_random(&mut client).await;
+            }
+        }));
         let mut client = self.client("source");
         actors.push(self.spawn(async move {
             while continues_after(0..2500).await {
@@ -171,7 +177,10 @@ impl Run {
     /// Waits until all relations and sinks have all writes.
     fn check_everything(&mut self) {
         let mut client = self.client("checker");
-        let read = async move { reader::read_everything(&mut client).await };
+        let read = async move {
+            reader::read_everything(&mut client).await;
+            windows::check(&mut client).await;
+        };
         self.cluster.finish("all relations can be read", read);
         let database = self.database;
         self.cluster.wait_until("the sinks have all changes", || database.has_all_changes());

@@ -5,6 +5,7 @@ pub(crate) mod reader;
 pub(crate) mod schema;
 pub(crate) mod source;
 pub(crate) mod subscriber;
+pub(crate) mod windows;
 pub(crate) mod writer;
 
 use std::fmt::Display;

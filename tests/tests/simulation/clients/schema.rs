@@ -52,6 +52,7 @@ pub(crate) async fn set_up(client: &mut Client) {
         client.insist(&format!("CREATE TABLE {table} (id BIGINT {key}, k BIGINT, v BIGINT)")).await;
     }
     client.insist("CREATE TABLE barrier (v BIGINT)").await;
+    super::windows::set_up(client).await;
     client.insist(&format!("INSERT INTO {COUNTER} VALUES (0, 0, 0)")).await;
     client
         .insist(&format!("CREATE SOURCE shop WITH ('connector' = '{NAME}') FOR ALL TABLES"))
