@@ -3,10 +3,10 @@
 use super::Client;
 
 const COUNTS: &str = "SELECT k, window_end, COUNT(*) AS n \
-    FROM HOP(events, ts, INTERVAL '5' SECOND, INTERVAL '10' SECOND) GROUP BY k, window_end";
+    FROM HOP(clicks, ts, INTERVAL '5' SECOND, INTERVAL '10' SECOND) GROUP BY k, window_end";
 
 pub(super) async fn set_up(client: &mut Client) {
-    client.insist("CREATE TABLE events (k BIGINT, s BIGINT, ts TIMESTAMP_LTZ(3), WATERMARK FOR ts AS ts) APPEND ONLY").await;
+    client.insist("CREATE TABLE clicks (k BIGINT, s BIGINT, ts TIMESTAMP_LTZ(3), WATERMARK FOR ts AS ts) APPEND ONLY").await;
     client.insist(&format!("CREATE MATERIALIZED VIEW windows AS {COUNTS} EMIT CHANGES ALLOW LATENESS INTERVAL '20' SECOND")).await;
 }
 
@@ -15,7 +15,7 @@ pub(crate) async fn append_at_random(client: &mut Client) {
     let second = format!("COALESCE(MAX(s), 100) + {} - 10", client.world.number(0..30));
     let key = client.world.number(0..2);
     let insert = format!(
-        "INSERT INTO events SELECT {key}, {second}, TO_TIMESTAMP_LTZ({second}, 0) FROM events"
+        "INSERT INTO clicks SELECT {key}, {second}, TO_TIMESTAMP_LTZ({second}, 0) FROM clicks"
     );
     client.reconnect(&[("execution.runtime-mode", "batch")]);
     if let Err(error) = client.execute(&insert).await {
