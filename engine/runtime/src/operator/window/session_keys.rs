@@ -1,6 +1,5 @@
 //! The keys that have open or recently fired sessions.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
@@ -40,7 +39,7 @@ pub(crate) struct SessionKeys {
     /// When keys may be forgotten.
     due: Timers,
     /// The latest session end of any forgotten key, by key group.
-    forgotten: BTreeMap<u16, TimestampMs>,
+    forgotten: Vec<Option<TimestampMs>>,
     /// Later ends are ignored. They are left from before a reset of the watermark.
     pub(crate) valid_until: TimestampMs,
     key_group_count: u16,
@@ -49,7 +48,8 @@ pub(crate) struct SessionKeys {
 impl SessionKeys {
     pub(crate) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
         let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
-        let (latest, fired, due, forgotten) = Default::default();
+        let (latest, fired, due) = Default::default();
+        let forgotten = vec![None; key_group_count.into()];
         Ok(Self {
             table,
             gap_ms,
@@ -80,10 +80,10 @@ impl SessionKeys {
     #[inline]
     pub(crate) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
         if self.is_unused(id)
-            && let Some(end) = self.forgotten.get(&key_group(hash, self.key_group_count))
-            && *end <= self.valid_until
+            && let Some(end) = self.forgotten[usize::from(key_group(hash, self.key_group_count))]
+            && end <= self.valid_until
         {
-            self.fire(id, *end);
+            self.fire(id, end);
         }
         self.last_end(id) >= Some(time)
     }
@@ -125,7 +125,7 @@ impl SessionKeys {
                 && let Some(end) = self.fired[id as usize].take_if(is_old)
             {
                 let group = key_group(self.table.hash(id), self.key_group_count);
-                let latest = self.forgotten.entry(group).or_insert(end);
+                let latest = self.forgotten[usize::from(group)].get_or_insert(end);
                 if end > *latest || *latest > self.valid_until {
                     *latest = end;
                 }
@@ -145,10 +145,14 @@ impl SessionKeys {
 
     /// Writes the changed session ends. Open sessions are rebuilt from their rows.
     pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
-        let groups: Vec<u16> = self.forgotten.keys().copied().collect();
+        let groups: Vec<u16> = (0..self.key_group_count)
+            .filter(|group| self.forgotten[usize::from(*group)].is_some())
+            .collect();
         let columns: Vec<ArrayRef> = vec![
             Arc::new(Int64Array::from_iter_values(groups.iter().copied().map(i64::from))),
-            Arc::new(Int64Array::from_iter_values(self.forgotten.values().copied())),
+            Arc::new(Int64Array::from(
+                self.forgotten.iter().flatten().copied().collect::<Vec<_>>(),
+            )),
         ];
         writer.keyed(FORGOTTEN, VERSION, unnamed_batch(columns, groups.len())?, groups)?;
         // Without keys there is a group before the first row.
@@ -176,7 +180,8 @@ impl SessionKeys {
             let (groups, ends) = (int64_column(&rows, 0)?, int64_column(&rows, 1)?);
             let groups = groups.values().iter().map(|group| *group as u16);
             for (group, end) in groups.zip(ends.values()) {
-                let latest = self.forgotten.entry(group).or_insert(*end);
+                let Some(latest) = self.forgotten.get_mut(usize::from(group)) else { continue };
+                let latest = latest.get_or_insert(*end);
                 let rank = |end: &TimestampMs| (*end <= self.valid_until, *end);
                 *latest = std::cmp::max_by_key(*end, *latest, rank);
             }

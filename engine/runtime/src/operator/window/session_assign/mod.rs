@@ -1,9 +1,10 @@
 //! `SessionAssign`: session windows over an append-only stream.
 
+mod earlier;
 mod row_buffer;
 mod updates;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use arrow::array::{Array, ArrayRef, Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
@@ -14,6 +15,7 @@ use rainstorm_core::hash::hash_columns;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result, work};
 
+use self::earlier::EarlierSessions;
 use self::row_buffer::{RowBuffer, RowRef};
 use self::updates::Updates;
 use super::session_keys::SessionKeys;
@@ -48,7 +50,7 @@ pub(crate) struct SessionAssign {
     free: Vec<u32>,
     /// The open sessions by key and start, except the latest of each key. That one is in `keys`,
     /// because most rows belong to it.
-    earlier: BTreeMap<(u32, TimestampMs), u32>,
+    earlier: EarlierSessions,
     /// How many sessions have been opened.
     opened: u64,
     /// One timer per session. The session may have grown by the time it fires.
@@ -112,7 +114,7 @@ impl SessionAssign {
             keys: SessionKeys::new(&keys, spec.gap_ms, context.key_group_count)?,
             sessions: Pages::default(),
             free: Vec::new(),
-            earlier: BTreeMap::new(),
+            earlier: EarlierSessions::default(),
             opened: 0,
             due: Timers::default(),
             queue: VecDeque::new(),
@@ -209,8 +211,7 @@ impl SessionAssign {
         work::count(1);
         let mut number = Some(self.keys.latest[group as usize]).filter(|it| *it != NONE)?;
         if self.sessions[number as usize].window.start > window.end {
-            let earlier = (group, TimestampMs::MIN)..=(group, window.end);
-            number = *self.earlier.range(earlier).next_back()?.1;
+            number = self.earlier.last_until(group, window.end)?.1;
         }
         (window.start <= self.sessions[number as usize].window.end).then_some(number)
     }
@@ -256,7 +257,7 @@ impl SessionAssign {
             std::mem::swap(latest, &mut number);
         }
         if number != NONE {
-            self.earlier.insert((group, start(number)), number);
+            self.earlier.insert(group, start(number), number);
         }
     }
 
@@ -266,11 +267,11 @@ impl SessionAssign {
         let Session { group, window, .. } = self.sessions[number as usize];
         let latest = &mut self.keys.latest[group as usize];
         if *latest == number {
-            let earlier = (group, TimestampMs::MIN)..(group, window.start);
-            let before = self.earlier.range(earlier).next_back().map(|(key, _)| *key);
-            *latest = before.and_then(|key| self.earlier.remove(&key)).unwrap_or(NONE);
+            let before = self.earlier.last_until(group, window.start);
+            *latest =
+                before.and_then(|(start, _)| self.earlier.remove(group, start)).unwrap_or(NONE);
         } else {
-            self.earlier.remove(&(group, window.start));
+            self.earlier.remove(group, window.start);
         }
     }
 
@@ -418,10 +419,9 @@ impl Operator for SessionAssign {
     fn memory_bytes(&self) -> usize {
         self.keys.memory_bytes()
             + self.sessions.memory_bytes()
-            // The nodes of a tree are at least half full.
-            + 2 * self.earlier.len() * size_of::<((u32, TimestampMs), u32)>()
+            + self.earlier.memory_bytes()
             + self.due.memory_bytes()
-+ self.updates.as_ref().map_or(0, Updates::memory_bytes)
+            + self.updates.as_ref().map_or(0, Updates::memory_bytes)
             + self.rows.memory_bytes()
     }
 
