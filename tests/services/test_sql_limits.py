@@ -16,6 +16,7 @@ IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 # The statements around an expression need a few operators and levels of their own.
 OPERATORS = 990
 LEVELS = 190
+BRANCHES = 68 if IS_LONG else 12
 ITEMS = 249_000 if IS_LONG else 20_000
 
 
@@ -64,8 +65,8 @@ QUERIES = {
     "subqueries": nested("SELECT n FROM (", "SELECT n FROM t WHERE id = 1", ") AS s"),
     "nested subqueries": nested("SELECT (", "SELECT n FROM t", ") FROM t", 14 if IS_LONG else 8),
     "bytes": f"SELECT n FROM t WHERE s <> '{'y' * ((16 << 20) - 1000 if IS_LONG else 1 << 20)}'",
-    "selects": f"WITH a AS ({' UNION ALL '.join(['SELECT 1 AS n'] * (68 if IS_LONG else 12))}) "
-    f"SELECT min(n) FROM ({' UNION ALL '.join(['SELECT n FROM a'] * 68)}) AS b",
+    "selects": f"WITH a AS ({' UNION ALL '.join(['SELECT 1 AS n'] * BRANCHES)}) "
+    f"SELECT min(n) FROM ({' UNION ALL '.join(['SELECT n FROM a'] * BRANCHES)}) AS b",
     "joins": "SELECT t.n FROM t"
     + "".join(f" JOIN t AS t{k} ON t{k}.id = t.id" for k in range(LEVELS if IS_LONG else 40)),
     "values": f"SELECT min(n) FROM (VALUES {', '.join(['(1)'] * ITEMS)}) AS v (n)",
@@ -122,9 +123,11 @@ def test_the_largest_queries_run(database, name):
         assert answer(database, [view, "SELECT e FROM m"]) == [(1,)]
 
 
-def test_the_largest_script_runs(database):
-    statement = f"SELECT n FROM t WHERE s <> '{'y' * ((1 << 20) - 100)}';"
-    assert answer(database, [statement * (64 if IS_LONG else 2)]) == [(1,)]
+def test_the_largest_script_runs(rainstorm):
+    count = 64 if IS_LONG else 2
+    statement = f"SELECT 1 AS n WHERE 'x' <> '{'y' * ((1 << 20) - 100)}';"
+    (rainstorm.directory / "large.sql").write_text(statement * count)
+    assert rainstorm.rows("run", "large.sql") == [{"n": 1}] * count
 
 
 def test_too_many_grouping_sets_are_refused(database):
