@@ -162,10 +162,19 @@ impl Output {
             let small: Vec<_> =
                 self.batches.drain(..count).map(|(batch, _)| batch.into_parts().0).collect();
             let rows = concat_batches(small[0].schema_ref(), &small)
-                .map_err(|error| Error::compute("unite the results of windows", error))?;
+                .map_err(|error| Error::compute("unite small batches", error))?;
             self.put_back(Batch::insert(rows));
         }
         Ok(())
+    }
+
+    /// Moves the batches of another output here, after [uniting](Self::coalesce) the small ones.
+    ///
+    /// # Errors
+    /// Those of [`coalesce`](Self::coalesce) and [`push`](Self::push).
+    pub(super) fn append_united(&mut self, other: &mut Self) -> Result<()> {
+        other.coalesce()?;
+        other.drain().try_for_each(|batch| self.push(batch))
     }
 
     /// Clears the pause flag. If it was set, the caller must resume the operator.

@@ -3,14 +3,14 @@
 mod slices;
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use arrow::array::{BooleanArray, RecordBatch};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::graph::{IntervalJoinSpec, OperatorNode};
 use rainstorm_core::hash::hash_keys;
 use rainstorm_core::time::{TimestampMs, Watermark};
-use rainstorm_core::{Error, Result};
+use rainstorm_core::{Error, Result, work};
 
 use self::slices::{InputRows, SliceRows, rows_by_slice};
 use super::probe::cursor::Cursor;
@@ -31,6 +31,8 @@ use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 const SLICES: i64 = 4;
 /// The minimum slice length, so that a short interval does not create many tiny tables.
 const SLICE_MS_MIN: i64 = 1000;
+/// A batch that reaches more slices is sorted by time, so that only the rows near a slice probe it.
+const UNSORTED_SLICES_MAX: usize = 32;
 
 /// Joins each row with the earlier-arrived rows of the other side.
 ///
@@ -65,8 +67,10 @@ pub(crate) struct IntervalJoin {
 struct Probing {
     side: usize,
     incoming: InputRows,
-    /// The slices of the other side that it has yet to probe.
-    reached: Vec<i64>,
+    /// The slices of the other side that it has yet to probe, each with the rows that can match there.
+    reached: Vec<(i64, Range<usize>)>,
+    /// Whether it reaches so many slices that their results should be united.
+    is_wide: bool,
     /// The position within the last slice of `reached`.
     cursor: Cursor,
     /// Which rows have matched, if the side is tracked.
@@ -168,6 +172,32 @@ impl IntervalJoin {
         slice_of(first.saturating_add(from))..=slice_of(last.saturating_add(to))
     }
 
+    /// Returns the rows that can match in a slice of the other side. Their times must be sorted.
+    fn rows_near(&self, side: usize, times: &[i64], number: i64) -> Range<usize> {
+        let (from, to) = self.reach[side];
+        let slice_of = |time: i64| time.div_euclid(self.slice);
+        times.partition_point(|time| slice_of(time.saturating_add(to)) < number)
+            ..times.partition_point(|time| slice_of(time.saturating_add(from)) <= number)
+    }
+
+    /// Returns how many of the first rows have about [`CANDIDATES_AT_ONCE`] candidates.
+    fn rows_at_once(&self, Probing { side, incoming, reached, is_wide, .. }: &Probing) -> usize {
+        let table = |number: &i64| &self.sides[1 - side][number].table;
+        if !is_wide {
+            let tables: Vec<_> = reached.iter().map(|(number, _)| table(number)).collect();
+            return RowTable::probes_until(&tables, &incoming.hashes, CANDIDATES_AT_ONCE);
+        }
+        let mut candidates = 0;
+        let last = reached.iter().rev().find_map(|(number, rows)| {
+            let table = table(number);
+            rows.clone().find(|row| {
+                table.find(incoming.hashes[*row], |_| candidates += 1);
+                candidates >= CANDIDATES_AT_ONCE
+            })
+        });
+        last.map_or(incoming.hashes.len(), |last| last + 1)
+    }
+
     /// Begins to join the oldest rows of the backlog.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch)) = self.backlog.batches.pop_front() else { return Ok(()) };
@@ -176,21 +206,31 @@ impl IntervalJoin {
         if all == 0 {
             return Ok(());
         }
-        let (mut reached, mut tables) = (Vec::new(), Vec::new());
-        for (number, slice) in self.sides[1 - side].range_mut(numbers).rev() {
-            slice.table.prepare(all);
-            reached.push(*number);
-            tables.push(&slice.table);
+        let numbers: Vec<i64> =
+            self.sides[1 - side].range(numbers).rev().map(|(number, _)| *number).collect();
+        let is_wide = numbers.len() > UNSORTED_SLICES_MAX;
+        if is_wide {
+            incoming = incoming.sorted()?;
         }
-        let rows = RowTable::probes_until(&tables, &incoming.hashes, CANDIDATES_AT_ONCE);
+        let mut reached = Vec::with_capacity(numbers.len());
+        for number in numbers {
+            let near = if is_wide { self.rows_near(side, &incoming.times, number) } else { 0..all };
+            self.sides[1 - side].entry(number).and_modify(|slice| slice.table.prepare(near.len()));
+            reached.push((number, near));
+        }
+        let cursor = Cursor::default();
+        let mut probing = Probing { side, incoming, reached, is_wide, cursor, found: Vec::new() };
+        let rows = self.rows_at_once(&probing);
         if rows < all {
-            self.backlog
-                .batches
-                .push_front((side, Batch::insert(incoming.rows.slice(rows, all - rows))));
-            incoming = incoming.take(&(0..rows as u32).collect::<Vec<_>>())?;
+            let rest = probing.incoming.rows.slice(rows, all - rows);
+            self.backlog.batches.push_front((side, Batch::insert(rest)));
+            probing.incoming = probing.incoming.take(&(0..rows as u32).collect::<Vec<_>>())?;
+            probing.reached.iter_mut().for_each(|(_, near)| near.end = near.end.min(rows));
         }
-        let found = vec![false; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
-        self.probing = Some(Probing { side, incoming, reached, cursor: Cursor::default(), found });
+        if self.shape.roles[side].is_tracked() {
+            probing.found = vec![false; rows];
+        }
+        self.probing = Some(probing);
         Ok(())
     }
 
@@ -206,15 +246,17 @@ impl IntervalJoin {
         Ok(Some(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay())))))
     }
 
-    /// Joins the next candidates, and returns whether there were any.
+    /// Joins the next candidates, and returns whether more may follow.
     fn probe(&mut self, probing: &mut Probing, out: &mut Output) -> Result<bool> {
-        let Probing { side, incoming: InputRows { rows, hashes, times }, reached, cursor, found } =
-            probing;
+        let Probing { side, incoming, reached, is_wide, cursor, found } = probing;
+        let InputRows { rows, hashes, times } = incoming;
         let (from, to) = self.reach[*side];
-        while let Some(slice) =
-            reached.last().and_then(|number| self.sides[1 - *side].get_mut(number))
+        while let Some((number, near)) = reached.last()
+            && let Some(slice) = self.sides[1 - *side].get_mut(number)
         {
-            let find = |row: usize, pairs: &mut Pairs| {
+            let find = |index: usize, pairs: &mut Pairs| {
+                work::count(1);
+                let row = near.start + index;
                 let (first, end) = (times[row].saturating_add(from), times[row].saturating_add(to));
                 if slice.last.is_some_and(|last| last >= first) {
                     slice.table.find(hashes[row], |candidate| {
@@ -224,14 +266,17 @@ impl IntervalJoin {
                     });
                 }
             };
-            if let Some(pairs) = cursor.next(hashes.len(), find) {
+            if let Some(pairs) = cursor.next(near.len(), find) {
                 self.backlog.candidates += pairs.len();
                 let table = Marked { table: &slice.table, marks: &mut slice.marks };
                 self.shape.settle(*side, rows, table, pairs, found, out)?;
-                return Ok(true);
+                if !*is_wide || out.is_full() {
+                    return Ok(true);
+                }
+            } else {
+                reached.pop();
+                *cursor = Cursor::default();
             }
-            reached.pop();
-            *cursor = Cursor::default();
         }
         Ok(false)
     }
@@ -285,14 +330,18 @@ impl IntervalJoin {
     /// Drops the slices of a side that no future row can match.
     fn expire(&mut self, side: usize, out: &mut Output) -> Result<()> {
         let (now, (_, to)) = (self.now(), self.reach[side]);
+        let mut unmatched = Output::default();
         while let Some(slice) = self.sides[side].first_entry() {
             if slice.get().last.is_some_and(|last| last.saturating_add(to) > now) {
                 break;
             }
             let SliceRows { table, marks, .. } = slice.remove();
-            self.shape.settle_table(side, &table, &marks, out)?;
+            self.shape.settle_table(side, &table, &marks, &mut unmatched)?;
+            if unmatched.is_full() {
+                out.append_united(&mut unmatched)?;
+            }
         }
-        Ok(())
+        out.append_united(&mut unmatched)
     }
 
     /// Returns how far output times can lag behind the watermark. A future row can match one as old
@@ -360,7 +409,11 @@ impl Operator for IntervalJoin {
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         if let Some(mut probing) = self.probing.take() {
-            if self.probe(&mut probing, out)? {
+            let has_more = self.probe(&mut probing, out)?;
+            if probing.is_wide {
+                out.coalesce()?;
+            }
+            if has_more {
                 out.pause();
                 self.probing = Some(probing);
                 return Ok(());

@@ -33,6 +33,16 @@ pub(super) struct InputRows {
 }
 
 impl InputRows {
+    /// Returns the rows in the order of their times.
+    pub(super) fn sorted(self) -> Result<Self> {
+        if self.times.is_sorted() {
+            return Ok(self);
+        }
+        let mut rows: Vec<u32> = (0..self.times.len() as u32).collect();
+        rows.sort_by_key(|row| self.times[*row as usize]);
+        self.take(&rows)
+    }
+
     pub(super) fn take(&self, rows: &[u32]) -> Result<Self> {
         let indices = UInt32Array::from_iter_values(rows.iter().copied());
         let taken = take_record_batch(&self.rows, &indices)

@@ -300,3 +300,40 @@ fn small_batches_are_put_off_once_they_have_had_many_matches_together() {
     }
     assert_eq!(test.operator().next_timer(), Some(AT_ONCE));
 }
+
+#[test]
+fn shuffled_rows_of_many_slices_are_joined_in_linear_work_and_few_batches() {
+    work::assert_near_linear(200, |count| {
+        let mut test = join(spec(JoinType::Full));
+        let rows = |time_of: &dyn Fn(usize) -> usize| {
+            let seconds = (0..count).map(|row| 1 + row * 7 % count);
+            seconds
+                .map(|second| format!("+ 1 0 {} 0", time_of(second)))
+                .collect::<Vec<_>>()
+                .join("\n")
+        };
+        test.rows_at(0, &rows(&|second| second * 1000));
+        // Half of these match, at the bounds of the interval. The lower bound is in the previous slice.
+        test.rows_at(1, &rows(&|second| second * 1000 + [0, 1, 31, 32][second % 4] - 21));
+        let sizes =
+            |test: &mut Harness| -> Vec<_> { test.batches().iter().map(Batch::num_rows).collect() };
+        let matched = sizes(&mut test);
+        test.watermark(i64::MAX);
+        let unmatched = sizes(&mut test);
+        assert_eq!(matched.iter().sum::<usize>(), count / 2);
+        assert_eq!(unmatched.iter().sum::<usize>(), count);
+        assert!(matched.len() + unmatched.len() <= 4, "{matched:?}, {unmatched:?}");
+    });
+}
+
+#[test]
+fn a_batch_of_many_slices_and_many_matches_is_joined_in_parts() {
+    let mut test = join(spec(JoinType::Inner));
+    let sparse =
+        (1..=40).map(|second| format!("+ 1 1 {second}000 0\n")).collect::<Vec<_>>().concat();
+    test.rows_at(0, &(sparse.clone() + &"+ 1 1 20000 0\n".repeat(1023)));
+    test.rows_at(1, &(sparse + &"+ 1 2 20000 0\n".repeat(1099)));
+    assert_eq!(test.operator().next_timer(), Some(AT_ONCE));
+    test.watermark(i64::MAX);
+    assert_eq!(test.batches().iter().map(Batch::num_rows).sum::<usize>(), 1024 * 1100 + 39);
+}
