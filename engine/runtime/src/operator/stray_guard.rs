@@ -13,8 +13,8 @@ use super::batch_watermark::watermark_values;
 const DAY_MS: i64 = 86_400_000;
 /// So many consecutive rows far ahead show that a stream has jumped.
 const JUMP_ROWS: usize = 10;
-/// So many show that it lies in the future, if no rows say otherwise.
-const FIRST_ROWS: usize = 2;
+/// Two first rows within this distance show that a stream lies in the future. Mistyped years are further apart.
+const FIRST_ROWS_APART_MS: i64 = 180 * DAY_MS;
 
 /// Computes the watermarks of the batches of one stream. A value that is more than a day ahead of both the clock
 /// and the accepted values is a *suspect*. An ordinary value makes the suspects before it strays, and enough
@@ -77,7 +77,7 @@ impl StrayGuard {
             }
         }
         self.suspects.sort_unstable();
-        while self.suspects.len() >= if self.is_anchored { JUMP_ROWS } else { FIRST_ROWS } {
+        while self.has_enough_suspects() {
             // The suspects may have strays among them too, so only their median is trusted.
             let median = (self.suspects.len() - 1) / 2;
             let pairs = self.suspects[median..].windows(2);
@@ -93,6 +93,14 @@ impl StrayGuard {
             self.stray = self.stray.max(self.suspects.last().copied());
         }
         accepted
+    }
+
+    /// Returns whether the sorted suspects show where the stream is.
+    fn has_enough_suspects(&self) -> bool {
+        let median = self.suspects.len().saturating_sub(1) / 2;
+        let is_start = !self.is_anchored
+            && matches!(self.suspects[median..], [one, next, ..] if next.saturating_sub(one) <= FIRST_ROWS_APART_MS);
+        is_start || self.suspects.len() >= JUMP_ROWS
     }
 
     /// Returns the warning about a stray since the last call, if there has been one.
@@ -127,6 +135,7 @@ mod tests {
         for (days, expected) in [
             (&[9000, -5, -4][..], -4),
             (&[-5, 9000], -5),
+            (&[12_000, 3000, -5, -4], -4),
             (&[-5, 9000, 9000, 9001, 70_000, -4, 9000], -4),
             (&[500, 500, 501, 9000, 9000, 502], 502),
         ] {
