@@ -251,6 +251,7 @@ def test_a_definition_needs_the_rights_on_its_sequences_and_types(database):
         boss.execute("GRANT INSERT ON invoices TO guest")
         inserted = guest.execute("INSERT INTO invoices DEFAULT VALUES RETURNING *")
         assert inserted.fetchall() == [(5000, "due")]
+        check_refused(with_sequence)
         boss.execute("REVOKE INSERT ON invoices FROM guest; GRANT USAGE ON SCHEMA billing TO guest")
         check_refused(with_sequence + with_owner)
         boss.execute("GRANT UPDATE ON billing.numbers TO guest")

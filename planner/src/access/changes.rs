@@ -70,7 +70,7 @@ impl Rights<'_> {
         let sequences = table.attributes.declarations.default_sequences();
         sequences
             .filter(|sequence| !earlier.contains(sequence))
-            .try_for_each(|sequence| self.holder.check_nextval(sequence))
+            .try_for_each(|sequence| self.holder.check_sequence(sequence))
     }
 
     pub(super) fn check_owner(self, space: Namespace, name: &str) -> Checked {

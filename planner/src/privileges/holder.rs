@@ -136,10 +136,15 @@ impl Holder {
             declarations.is_some_and(|own| own.default_sequences().any(|sequence| sequence == name))
         };
         let mut tables = catalog.mentioning(Namespace::Relation, name).into_iter();
-        if may_insert(name) || tables.any(|table| has_default(table) && may_insert(table)) {
+        if tables.any(|table| has_default(table) && may_insert(table)) {
             return Ok(());
         }
-        self.check(name, Privilege::Update)
+        self.check_sequence(name)
+    }
+
+    /// Checks that it has INSERT or UPDATE on the sequence with exactly this name.
+    pub(crate) fn check_sequence(&self, name: &str) -> Checked {
+        self.check(name, Privilege::Insert).or_else(|_| self.check(name, Privilege::Update))
     }
 
     /// Checks that it may name the type with exactly this name.
