@@ -125,6 +125,22 @@ def test_a_call_with_an_effect_runs_although_its_result_is_unused(database, db):
         assert value(other, "SELECT pg_try_advisory_lock(7)") is False
 
 
+def test_a_with_query_has_its_effects_for_the_rows_that_its_reader_filters_out(db):
+    db.execute("CREATE SEQUENCE s; CREATE TABLE t AS SELECT generate_series(1, 6) AS id")
+    numbered = "WITH z AS (SELECT id, nextval('s') AS n FROM t ORDER BY id DESC)"
+    assert value(db, f"{numbered} SELECT n FROM z WHERE id = 2") == 5
+    assert value(db, f"{numbered} SELECT id FROM z WHERE id = 2") == 2
+    assert value(db, "SELECT currval('s')") == 12
+
+
+def test_a_named_window_serves_calls_outside_the_select_list(db):
+    table = "(VALUES (1, 5), (2, NULL), (3, 7)) AS t (id, v) WINDOW w AS (ORDER BY v DESC)"
+    assert rows(db, f"SELECT id FROM {table} ORDER BY row_number() OVER w") == [(2,), (3,), (1,)]
+    assert rows(db, f"SELECT id FROM {table} QUALIFY row_number() OVER w = 2") == [(3,)]
+    distinct = f"SELECT DISTINCT ON (count(v) OVER w) id FROM {table}"
+    assert rows(db, f"{distinct} ORDER BY count(v) OVER w") == [(2,), (3,), (1,)]
+
+
 def test_now_is_the_start_of_the_transaction(db):
     db.execute("CREATE TABLE t (id int PRIMARY KEY, seen timestamptz DEFAULT now())")
     db.execute("INSERT INTO t (id) VALUES (0)")
@@ -159,6 +175,8 @@ def test_a_cached_plan_checks_the_labels_of_an_enum(db):
         "SELECT id FROM t WHERE reached IN ('placed', '{}')",
         "SELECT id FROM t WHERE reached < '{}'",
         "SELECT id FROM t WHERE reached <> CAST('{}' AS stage)",
+        "DELETE FROM t WHERE reached <> ALL('{{placed,{}}}')",
+        "SELECT id FROM t WHERE reached = ANY(ARRAY['{}'])",
         "UPDATE t SET reached = '{}' WHERE id = 9",
         "INSERT INTO t VALUES (2, '{}') ON CONFLICT DO NOTHING",
     ]
@@ -167,6 +185,11 @@ def test_a_cached_plan_checks_the_labels_of_an_enum(db):
             db.execute(shape.format(label))
         with pytest.raises(psycopg.errors.InvalidTextRepresentation):
             db.execute(shape.format("Lost"))
+    unlisted = "DELETE FROM t WHERE reached <> ALL(%s)"
+    db.execute(unlisted, [["placed", "lost"]])
+    with pytest.raises(psycopg.errors.InvalidTextRepresentation):
+        db.execute(unlisted, [["Placed", "lost"]])
+    assert value(db, "SELECT count(*) FROM t") == 1
 
 
 def test_a_cached_plan_checks_the_privileges_of_the_role(database, db):

@@ -63,6 +63,11 @@ pub(crate) fn is_constant(name: &str) -> bool {
     DECLARED.get(name).is_some_and(|function| function.behavior == Behavior::Constant)
 }
 
+/// Returns whether a name in lower case is that of a function with an [effect](is_effect).
+pub(crate) fn has_effect(name: &str) -> bool {
+    DECLARED.get(name).is_some_and(|function| function.behavior == Behavior::Volatile)
+}
+
 /// Returns whether an expression calls such a function. In a plan, these have their schema as an alias.
 pub(crate) fn is_call(part: &Expr) -> bool {
     matches!(part, Expr::ScalarFunction(call) if call.func.aliases() == [super::PG_CATALOG])

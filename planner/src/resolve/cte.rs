@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Cte, Expr, Ident, ObjectName, Query, SelectItem, SetExpr, SetOperator, Spanned as _,
-    TableAlias, Value, Visitor,
+    Cte, Expr, Ident, LimitClause, ObjectName, Query, SelectItem, SetExpr, SetOperator,
+    Spanned as _, TableAlias, Value, Visitor,
 };
 use sqlparser::tokenizer::Span;
 
@@ -13,6 +13,7 @@ use super::kind::Kind;
 use super::scope::{Columns, Scope};
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::parse::{cast, custom_type};
+use crate::pg_schema::functions::has_effect;
 use crate::visit::{visit, visit_expressions};
 
 impl Resolver<'_> {
@@ -31,7 +32,11 @@ impl Resolver<'_> {
                 }
                 self.recursive_union(&cte.alias, [left, right], outer)
             }
-            _ => self.query(&mut cte.query, outer),
+            _ => {
+                let columns = self.query(&mut cte.query, outer);
+                keep_filters_out(&mut cte.query);
+                columns
+            }
         };
         let columns = self.aliased(None, columns, Some(&cte.alias)).columns;
         self.ctes.push((cte.alias.name.value.clone(), columns));
@@ -137,6 +142,25 @@ fn widen(body: &mut SetExpr, index: usize, name: &str) -> bool {
             true
         }
         _ => false,
+    }
+}
+
+/// Gives a resolved WITH query with effects a LIMIT, below which no filter moves. Its functions then run for
+/// all its rows, as in PostgreSQL.
+fn keep_filters_out(query: &mut Query) {
+    let is_effect = |expr: &Expr| match expr {
+        Expr::Function(call)
+            if let Some(name) = call.name.0.last().and_then(|part| part.as_ident())
+                && has_effect(&name.value.to_ascii_lowercase()) =>
+        {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    };
+    if query.limit_clause.is_none() && visit_expressions(&*query, is_effect).is_break() {
+        let limit = Some(Expr::value(Value::Number(i64::MAX.to_string(), false)));
+        query.limit_clause =
+            Some(LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() });
     }
 }
 

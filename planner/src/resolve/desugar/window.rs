@@ -1,13 +1,14 @@
 //! Expands windows that extend a named window: `OVER (w ORDER BY …)` and
 //! `WINDOW w2 AS (w1 ROWS …)`.
 //!
-//! DataFusion supports named windows, but ignores the base of a window that extends one.
+//! DataFusion supports named windows, but ignores the base of a window that extends one. It also finds a
+//! named window only for the calls in the select list, so other calls get a copy of theirs.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, Ident, NamedWindowDefinition, NamedWindowExpr, OrderBy, Query, Select, VisitorMut,
-    WindowSpec, WindowType,
+    Distinct, Expr, Function, Ident, NamedWindowDefinition, NamedWindowExpr, OrderBy, Query,
+    Select, VisitorMut, WindowSpec, WindowType,
 };
 
 use crate::error::{SqlError, SqlErrorCode};
@@ -34,6 +35,10 @@ pub(in crate::resolve) fn expand(
         }
     }
     let _ = visit_mut(&mut select.projection, &mut windows);
+    windows.is_past_select_list = true;
+    if let Some(Distinct::On(keys)) = &mut select.distinct {
+        let _ = visit_mut(keys, &mut windows);
+    }
     let _ = visit_mut(&mut select.qualify, &mut windows);
     let _ = visit_mut(&mut select.sort_by, &mut windows);
     if let Some(order_by) = order_by {
@@ -46,6 +51,9 @@ pub(in crate::resolve) fn expand(
 #[derive(Default)]
 struct Windows {
     known: Vec<(Ident, WindowSpec)>,
+    /// The calls over a named window in the select list.
+    selected: Vec<Function>,
+    is_past_select_list: bool,
     /// The number of enclosing subqueries, which have their own windows.
     depth: usize,
     errors: Vec<SqlError>,
@@ -58,6 +66,20 @@ impl Windows {
             let message = format!("there is no window '{}'", name.value);
             SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)
         })
+    }
+
+    /// Records a call of the select list, or gives a call that is not selected a copy of its named window.
+    fn note_named(&mut self, call: &mut Function) {
+        if !self.is_past_select_list {
+            self.selected.push(call.clone());
+        } else if let Some(WindowType::NamedWindow(name)) = &call.over
+            && !self.selected.contains(call)
+        {
+            match self.find(name).cloned() {
+                Ok(spec) => call.over = Some(WindowType::WindowSpec(spec)),
+                Err(error) => self.errors.push(error),
+            }
+        }
     }
 
     fn expand(&mut self, spec: &mut WindowSpec) {
@@ -106,9 +128,12 @@ impl VisitorMut for Windows {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if self.depth == 0
             && let Expr::Function(call) = expr
-            && let Some(WindowType::WindowSpec(spec)) = &mut call.over
         {
-            self.expand(spec);
+            match &mut call.over {
+                Some(WindowType::WindowSpec(spec)) => self.expand(spec),
+                Some(WindowType::NamedWindow(_)) => self.note_named(call),
+                None => {}
+            }
         }
         ControlFlow::Continue(())
     }

@@ -8,6 +8,7 @@
 //! Only that, and a cast, makes a materialized view depend on the type.
 
 use rainstorm_catalog::{Relation, TableDefinition, text_sql};
+use rainstorm_core::postgres::array;
 use sqlparser::ast::{DataType as SqlType, Expr, ObjectNamePart, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -106,18 +107,39 @@ impl Resolver<'_> {
     pub(super) fn check_label(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
         let Kind::Enum(name) = to else { return };
         if let Some(label) = string(expr) {
-            // Unlike a lookup by name, this adds no dependency.
-            let definition =
-                self.context.session.layers().find_map(|layer| layer.exact_table(name));
-            let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
-            if labels.is_some_and(|labels| !crate::parameters::require_one_of(label, labels)) {
-                let message = format!("invalid input value for enum {name}: '{label:.100}'");
-                self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, expr.span(), message));
-            }
+            self.require_label(name, label, expr.span());
         } else if from != to {
             self.convert(expr, from, &Kind::Text);
             let Some(position) = self.enum_position(to) else { return };
             *expr = self.filled(&format!("CASE WHEN {position} > 0 THEN $0 END"), &[taken(expr)]);
+        }
+    }
+
+    /// Checks the labels in a constant array that is compared with a value of this kind, if that is an enum.
+    pub(super) fn check_listed_labels(&mut self, list: &Expr, kind: &Kind) {
+        let Kind::Enum(name) = kind else { return };
+        match list {
+            Expr::Array(array) => {
+                for label in array.elem.iter().filter_map(string) {
+                    self.require_label(name, label, list.span());
+                }
+            }
+            Expr::Nested(inner) => self.check_listed_labels(inner, kind),
+            _ => {
+                for label in string(list).and_then(array::parse).into_iter().flatten().flatten() {
+                    self.require_label(name, &label, list.span());
+                }
+            }
+        }
+    }
+
+    fn require_label(&mut self, name: &str, label: &str, span: Span) {
+        // Unlike a lookup by name, this adds no dependency.
+        let definition = self.context.session.layers().find_map(|layer| layer.exact_table(name));
+        let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
+        if labels.is_some_and(|labels| !crate::parameters::require_one_of(label, labels)) {
+            let message = format!("invalid input value for enum {name}: '{label:.100}'");
+            self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, span, message));
         }
     }
 

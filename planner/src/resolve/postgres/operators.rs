@@ -1,5 +1,6 @@
 //! Translates binary operators.
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{BinaryOperator as Op, Expr, Spanned as _, Value};
 
 use super::jsonb::{select_keys, to_key};
@@ -144,7 +145,11 @@ impl Resolver<'_> {
         else {
             return Kind::Other;
         };
-        let (value, values) = (self.typed(left, scope), self.typed(right, scope));
+        let value = self.typed(left, scope);
+        if self.version() >= SemanticsVersion::V5 {
+            self.check_listed_labels(right, &value);
+        }
+        let values = self.typed(right, scope);
         if (value.is_enum() || values.leaf().is_enum()) && !matches!(compare_op, Op::Eq | Op::NotEq)
         {
             return self.refuse(expr, "ordering an enum with ANY or ALL");
