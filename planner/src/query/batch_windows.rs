@@ -51,8 +51,7 @@ pub(super) fn expand_windows(plan: LogicalPlan, context: QueryContext<'_>) -> Re
 
 /// Keeps the rows whose windows have fired at a watermark, if there is one.
 fn only_fired(rows: LogicalPlan, emit: EmitPolicy, watermark: Option<i64>) -> Result<LogicalPlan> {
-    let is_early = emit.updates().is_some_and(|updates| updates.is_early);
-    let Some(watermark) = watermark.filter(|_| !is_early) else { return Ok(rows) };
+    let Some(watermark) = watermark.filter(|_| !emit.is_early()) else { return Ok(rows) };
     let [.., time] = WINDOW_COLUMNS;
     LogicalPlanBuilder::from(rows)
         .filter(cast(ident(time), DataType::Int64).lt_eq(lit(watermark)))?

@@ -35,6 +35,11 @@ impl EmitPolicy {
         }
     }
 
+    /// Returns whether open windows have results.
+    pub(crate) fn is_early(self) -> bool {
+        self.updates().is_some_and(|updates| updates.is_early)
+    }
+
     /// Appends the policy to a line of EXPLAIN.
     pub(super) fn explain(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.updates().map_or(Ok(()), |updates| write!(f, ", {updates}"))

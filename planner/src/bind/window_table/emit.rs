@@ -88,13 +88,13 @@ pub(in crate::bind) fn apply_clause(
             error.with_help("use TUMBLE, HOP, CUMULATE or SESSION, or remove the clause"),
         ));
     }
-    if let Some(name) = needs_window
-        && any_node(&plan, |node| {
-            Ok(EmitPolicy::of(node).is_some_and(|own| {
-                own != EmitPolicy::Unspecified && own.updates() != policy.updates()
-            }))
-        })?
-    {
+    let differs = |own: EmitPolicy| match needs_window {
+        _ if own == EmitPolicy::Unspecified => false,
+        Some(_) => own.updates() != policy.updates(),
+        None => policy.is_early() && !own.is_early(),
+    };
+    if any_node(&plan, |node| Ok(EmitPolicy::of(node).is_some_and(differs)))? {
+        let name = needs_window.unwrap_or("EMIT CHANGES");
         let message = format!("{name} over a view with a different clause is not supported");
         return Err(fail(
             unsupported(Span::empty(), message).with_help("remove one of the clauses"),
