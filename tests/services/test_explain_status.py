@@ -80,3 +80,29 @@ def test_the_busiest_operator_is_named(rainstorm):
       INSERT INTO o SELECT MD5(REPEAT(s, 50)) FROM g"""
     rainstorm.submit("slow", script)
     expect(rainstorm, "slow", "Project in stage 0 is the bottleneck", "parallelism")
+
+
+def test_an_outage_is_named_for_a_source_and_for_its_sink(rainstorm, postgres):
+    postgres.sql("CREATE TABLE t (id int PRIMARY KEY)")
+    rainstorm.start_cluster()
+    rainstorm.sql(f"CREATE SOURCE shop {postgres.source()} FOR ALL TABLES")
+    rainstorm.sql("CREATE SINK s FROM shop.t WITH ('connector' = 'blackhole')")
+    expect(rainstorm, "shop", "it mirrors 1 table")
+    postgres.stop()
+    expect(rainstorm, "SOURCE shop", "check its database")
+    expect(rainstorm, "SINK s", "table 'shop.t', which is waiting for its database")
+
+
+def test_the_slowest_table_is_named_with_local_times(rainstorm):
+    rainstorm.start_cluster()
+    columns = "(ts TIMESTAMP_LTZ(3), WATERMARK FOR ts AS ts) APPEND ONLY"
+    rainstorm.sql(f"""SET 'table.local-time-zone' = 'America/New_York';
+      CREATE TABLE busy {columns}; CREATE TABLE quiet {columns};
+      CREATE MATERIALIZED VIEW v AS {counts("(SELECT * FROM busy UNION ALL SELECT * FROM quiet)")};
+      CREATE MATERIALIZED VIEW above AS SELECT * FROM v;
+      INSERT INTO busy VALUES (TIMESTAMP '2026-01-01 11:00:00');
+      INSERT INTO quiet VALUES (TIMESTAMP '2026-01-01 10:00:30'); FLUSH;
+      INSERT INTO quiet VALUES (TIMESTAMP '2026-01-01 09:00:00'); FLUSH""")
+    times = "reaches 2026-01-01 10:01:00.000, and it is at 2026-01-01 10:00:30"
+    expect(rainstorm, "v", times, "table 'quiet' has the lowest watermark", "idle-timeout")
+    expect(rainstorm, "above", "its input 'v' lacks 1 late row")

@@ -171,6 +171,8 @@ def test_a_watermark_is_altered_and_reset_under_a_running_view(database, client)
     assert "its result lacks: 3" in database.rainstorm.run("jobs", "v")
     client.add(6000)
     assert client.counts()[5000] == 1
+    client.run("REFRESH MATERIALIZED VIEW v")
+    assert "repeat RESET WATERMARK" in client.told()
 
 
 def test_a_reset_follows_earlier_writes_and_keeps_correcting_fired_windows(client):

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::options::WATERMARK_OPTION_PREFIX;
 use rainstorm_core::graph::{JobGraph, OperatorSpec, SourceSpec, Stage};
-use rainstorm_core::time::TimestampMs;
+use rainstorm_core::time::{TimestampMs, Watermark, Zone};
 use rainstorm_core::wording::{describe_time, expression_sql};
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::summary::{by_stage, percent, total_ns};
@@ -76,6 +76,7 @@ impl Dataflow {
         lines.extend(self.graph.stages.iter().filter_map(|stage| self.dead_end(stage)));
         if self.is_running {
             lines.extend(self.watermarks.iter().filter_map(|watermark| self.holder(watermark)));
+            lines.extend(self.slowest_table());
             lines.extend(self.runaway(altered, now_ms));
             lines.extend(self.next_window());
             lines.extend(self.bottleneck());
@@ -89,10 +90,7 @@ impl Dataflow {
 
     /// Returns the lowest watermark of the tables. The job's progress has none if a subtask has no split.
     fn watermark(&self) -> Option<TimestampMs> {
-        let of_table = |table: &TableWatermark| {
-            table.held_by.as_ref().or(table.advanced_by.as_ref())?.watermark_ms
-        };
-        self.progress.watermark_ms.or_else(|| self.watermarks.iter().map(of_table).min()?)
+        self.progress.watermark_ms.or_else(|| self.watermarks.iter().map(watermark_of).min()?)
     }
 
     /// Returns whether each table with a watermark has an option for it whose name begins like this.
@@ -139,7 +137,7 @@ impl Dataflow {
         let split =
             held_by.as_ref().filter(|split| split.split != *table && self.progress.rows_in > 0)?;
         let position = match split.watermark_ms {
-            Some(time) => format!("at {}", describe_watermark(time)),
+            Some(time) => format!("at {}", self.describe_watermark(time)),
             None => "back, and has had no row with a time".to_owned(),
         };
         let advice = if self.has_option("idle-") {
@@ -150,13 +148,25 @@ impl Dataflow {
         Some(format!("split '{}' holds the watermark of '{table}' {position}{advice}", split.split))
     }
 
+    /// Names the table whose watermark is behind those of the others.
+    fn slowest_table(&self) -> Option<String> {
+        let slowest = self.watermarks.iter().min_by_key(|table| watermark_of(table))?;
+        self.watermarks.iter().find(|other| watermark_of(other) > watermark_of(slowest))?;
+        let advice = if self.has_option("idle-") {
+            ""
+        } else {
+            "; to ignore it while it is quiet, set 'scan.watermark.idle-timeout'"
+        };
+        Some(format!("table '{}' has the lowest watermark of the inputs{advice}", slowest.table))
+    }
+
     fn runaway(&self, altered: &str, now_ms: TimestampMs) -> Option<String> {
         let watermark = self
             .watermark()
             .filter(|time| *time > now_ms + RUNAWAY_MS || self.progress.late_rows > 0)?;
         Some(format!(
             "the watermark is at {}; if a wrong time has advanced it, run ALTER {altered} RESET WATERMARK",
-            describe_watermark(watermark)
+            self.describe_watermark(watermark)
         ))
     }
 
@@ -175,7 +185,7 @@ impl Dataflow {
         };
         let now = self.watermark().map_or_else(
             || "there is none yet".to_owned(),
-            |time| format!("it is at {}", describe_watermark(time)),
+            |time| format!("it is at {}", self.describe_watermark(time)),
         );
         Some(format!(
             "the next window fires when the watermark reaches {end}, and {now}; to see results sooner, add EMIT CHANGES{option}"
@@ -207,9 +217,22 @@ impl Dataflow {
             self.progress.job_id
         ))
     }
+
+    /// Returns the value of the WATERMARK expression, which is one millisecond after the last time that has passed.
+    /// It is a local time if the bounds of the windows are.
+    fn describe_watermark(&self, passed: TimestampMs) -> String {
+        let mut operators = self.graph.stages.iter().flat_map(|stage| &stage.chain);
+        let local = operators.find_map(|node| match &node.spec {
+            OperatorSpec::ConvertWatermark(spec) if spec.from == Zone::UTC => {
+                Some(Watermark(passed).to_local(spec.to).0)
+            }
+            _ => None,
+        });
+        describe_time(local.unwrap_or(passed).saturating_add(1))
+    }
 }
 
-/// Returns the value of the WATERMARK expression, which is one millisecond after the last time that has passed.
-fn describe_watermark(passed: TimestampMs) -> String {
-    describe_time(passed.saturating_add(1))
+/// Returns the watermark of a table, if it has one yet.
+fn watermark_of(table: &TableWatermark) -> Option<TimestampMs> {
+    table.held_by.as_ref().or(table.advanced_by.as_ref())?.watermark_ms
 }

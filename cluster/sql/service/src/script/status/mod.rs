@@ -144,6 +144,12 @@ impl ScriptRun {
             lacks(pipelines.late_rows(name, &record).await)
                 .map(|lacks| format!("it {lacks}; {}", remedy(name))),
         );
+        for (input, record) in lineage.views().iter().filter(|(view, _)| view != name) {
+            lines.extend(
+                lacks(pipelines.late_rows(input, record).await)
+                    .map(|lacks| format!("its input '{input}' {lacks}; {}", remedy(input))),
+            );
+        }
         if let Some(job) = job {
             lines.extend(
                 self.dataflow_lines(&job, &format!("MATERIALIZED VIEW {name}")).boxed().await,
@@ -227,8 +233,8 @@ impl ScriptRun {
         let is_managed = matches!(ManagedScan::of(&source.options), Ok(Some(_)));
         if source.connector == DEFAULT_CONNECTOR && !is_managed {
             let listed = tokio::select! {
-                            listed = estimated_rows(&node.connectors.storage, &source.options, 1) => listed,
-                            () = node.clock.sleep(LISTING_TIMEOUT) => Ok(None),
+                listed = estimated_rows(&node.connectors.storage, &source.options, 1) => listed,
+                () = node.clock.sleep(LISTING_TIMEOUT) => Ok(None),
             };
             match listed {
                 Err(Error::Invalid(reason)) => {

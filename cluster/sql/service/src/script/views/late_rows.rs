@@ -59,6 +59,22 @@ impl Pipelines {
         self.statuses.get(object).await.warnings().iter().any(|warning| warning.message == message)
     }
 
+    /// Returns the end of a warning if the previous build had its watermark reset, which the newest has not.
+    pub(super) async fn warning_of_undone_reset(
+        &self,
+        name: &str,
+        record: &Materialization,
+    ) -> Option<String> {
+        let previous = Materialization { build: record.build.checked_sub(1)?, ..record.clone() };
+        let object =
+            self.planner.catalog.snapshot().await.ok()?.catalog.id(Namespace::Relation, name)?;
+        self.was_reset(object, &previous).await.then(|| {
+            "has taken its watermark from the stored rows again; if the row with the wrong time is among them, \
+             repeat RESET WATERMARK"
+                .to_owned()
+        })
+    }
+
     /// Stores the statuses with the newest counts, before the leader stops.
     pub(crate) async fn store_statuses(&self) {
         let builds: Vec<_> = lock(&self.views.builds).values().cloned().collect();

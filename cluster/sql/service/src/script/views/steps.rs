@@ -145,7 +145,8 @@ impl Pipelines {
         let skips = (errors > 0).then(|| format!("{}, which ERRORS lists", errors::skips(errors)));
         let lacks =
             lacks(self.late_rows(name, record).await).map(|lacks| format!("{lacks}; {REMEDY}"));
-        for text in skips.into_iter().chain(lacks) {
+        let reset = self.warning_of_undone_reset(name, record).await;
+        for text in skips.into_iter().chain(lacks).chain(reset) {
             let title = title(&self.planner.catalog.snapshot().await?.catalog, name);
             send(events, Event::Warning(format!("{title} {text}"))).await?;
         }
