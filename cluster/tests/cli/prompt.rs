@@ -136,6 +136,20 @@ async fn an_interrupt_ends_the_query_and_drops_what_was_typed_before_it() {
 }
 
 #[tokio::test]
+async fn a_silent_stream_is_explained() {
+    let place = slow();
+    let mut prompt = Prompt::start(place.path(), "");
+    prompt.shows("> ").await;
+    prompt.press("\\i slow.sql\r").await;
+    prompt.shows("table counter created").await;
+    prompt.press("SELECT n FROM counter WHERE n % 2 > 5;\r").await;
+    prompt.shows("no output for 5 s").await;
+    prompt.shows("the filter has passed 0 of").await;
+    prompt.press("\u{3}quit\r").await;
+    prompt.ends().await;
+}
+
+#[tokio::test]
 async fn a_prompt_that_is_asked_to_end_ends_with_its_query_and_keeps_its_history() {
     let place = slow();
     for during_a_query in [false, true] {
