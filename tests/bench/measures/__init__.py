@@ -40,7 +40,6 @@ from . import (
 )
 
 MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
-    "sessions": ("many keys: CPU time over DuckDB's", sessions.measure),
     "json-lines": ("JSON lines: rate over DuckDB's", json_files.lines),
     "nested-json": ("nested JSON: µs of CPU time per event", json_files.nested),
     "cores": ("rate on two cores over one", scaling.cores),
@@ -48,6 +47,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "checkpoints": ("a checkpoint each second", checkpoints.measure),
     "memory": ("peak memory in MiB, without spilling", memory.measure),
     "delay": ("delay of an updating result in ms, 99th percentile", delay.measure),
+    "sessions": ("many keys: CPU time over DuckDB's", sessions.measure),
     "hot-key": ("rate with half of the rows on one key over uniform keys", hot_key.measure),
     "subtasks": ("rate of 64 subtasks over 2", scaling.subtasks),
     "growth": ("time per event at ten times the events", scaling.growth),
