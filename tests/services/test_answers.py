@@ -141,6 +141,14 @@ def test_a_named_window_serves_calls_outside_the_select_list(db):
     assert rows(db, f"{distinct} ORDER BY count(v) OVER w") == [(2,), (3,), (1,)]
 
 
+def test_a_check_can_call_coalesce(db):
+    db.execute("CREATE TABLE t (a int, b int, CHECK (coalesce(a, b) > 0))")
+    db.execute("INSERT INTO t VALUES (1, -1), (NULL, 1), (NULL, NULL)")
+    for violation in "INSERT INTO t VALUES (NULL, -1)", "UPDATE t SET a = NULL":
+        with pytest.raises(psycopg.errors.CheckViolation):
+            db.execute(violation)
+
+
 def test_now_is_the_start_of_the_transaction(db):
     db.execute("CREATE TABLE t (id int PRIMARY KEY, seen timestamptz DEFAULT now())")
     db.execute("INSERT INTO t (id) VALUES (0)")

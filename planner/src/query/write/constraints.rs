@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
+use datafusion::logical_expr::Expr as Logical;
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_catalog::syntax::pin::Pin;
@@ -11,7 +12,7 @@ use sqlparser::ast::SetExpr;
 use sqlparser::tokenizer::Span;
 
 use crate::analyzer::analyze_expression;
-use crate::bind::{StagedExpression, bind_expression};
+use crate::bind::bind_expression;
 use crate::context::QueryContext;
 use crate::diagnose::from_datafusion;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -44,8 +45,8 @@ pub(crate) fn bind_check(
         let schema = DFSchema::try_from(Arc::clone(&schema))?;
         let bound = bind_expression(context, &expr, &schema)?;
         let (mut typed, _) = analyze_expression(bound, schema.clone(), context)?;
-        // The optimizer compiles the steps of a deep expression.
-        if parts_of(&typed).into_iter().any(|part| StagedExpression::of(part).is_some()) {
+        // Only the optimizer makes some calls executable, such as COALESCE and the steps of a deep expression.
+        if parts_of(&typed).into_iter().any(|part| matches!(part, Logical::ScalarFunction(_))) {
             typed = simplified(typed, &schema, Simplify::of(&context.session.settings))?;
         }
         physical(&typed, &schema)
