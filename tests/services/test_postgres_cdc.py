@@ -204,8 +204,9 @@ def test_joins_see_each_version_and_wait_for_the_snapshot(rainstorm, postgres):
             session.execute(change)
             now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000)::int8, pg_sleep(0.01)"
             lines.append(json.dumps({"n": n, "id": 1, "ms": session.execute(now).fetchone()[0]}))
+    in_an_hour = json.dumps({"n": 5, "id": 1, "ms": json.loads(lines[-1])["ms"] + 3_600_000})
     with orders.open("a") as file:
-        file.write("\n".join([*lines, '{"n": 5, "id": 1, "ms": 9000000000000}', ""]))
+        file.write("\n".join([*lines, in_an_hour, ""]))
     # The fourth order is decided only because the watermark of the quiet table advances.
     expected = [(0, 100), (1, 101), (2, 102), (3, None), (4, 104)]
     wait_until("all orders", lambda: len(postgres.sql("SELECT * FROM joined")) == len(expected))
