@@ -1,4 +1,6 @@
-//! Appends rows out of order, and compares a view of their updating windows with its batch query.
+//! Appends rows out of order, and compares a view of their updating windows with a model.
+
+use std::collections::BTreeMap;
 
 use super::Client;
 
@@ -25,11 +27,17 @@ pub(crate) async fn append_at_random(client: &mut Client) {
 
 pub(crate) async fn check(client: &mut Client) {
     client.reconnect(&[("execution.runtime-mode", "batch")]);
-    let differences = format!(
-        "SELECT k, n FROM (SELECT * FROM windows UNION ALL {COUNTS}) AS sides GROUP BY k, window_end, n HAVING COUNT(*) <> 2"
-    );
-    let rows = client.insist(&differences).await.rows();
-    if !rows.is_empty() {
-        client.fail(format_args!("windows differ from their query in {rows:?}"));
+    let end = "3600 * HOUR(window_end) + 60 * MINUTE(window_end) + SECOND(window_end)";
+    let mut found = client.insist(&format!("SELECT k, {end}, n FROM windows")).await.rows();
+    found.sort();
+    let mut counts = BTreeMap::new();
+    for row in client.insist("SELECT k, s FROM clicks").await.rows() {
+        for length in [5, 10] {
+            *counts.entry((row[0], row[1] / 5 * 5 + length)).or_insert(0) += 1;
+        }
+    }
+    let expected: Vec<_> = counts.into_iter().map(|((key, end), n)| vec![key, end, n]).collect();
+    if found != expected {
+        client.fail(format_args!("the windows are {found:?}, and the model has {expected:?}"));
     }
 }
