@@ -19,6 +19,8 @@ from psycopg.pq import DiagnosticField, ExecStatus
 OTHER_VALUE = "another value"
 # The listed difference in the order of arrays.
 NULL_ELEMENTS = "rows and arrays: NULL elements"
+# The SQLSTATE of a missing feature.
+NOT_SUPPORTED = "0A000"
 # A plan is cached when its shape is seen again, so the last run finds one that other literals made.
 RUNS = 3
 ROWS = 5
@@ -80,6 +82,13 @@ class Outcome:
         if self.ours.error and (self.theirs.error or not self.ours.error.startswith("23")):
             return BOTH_FAIL if self.theirs.error else REFUSED
         return EQUAL if self.ours == self.theirs else self.difference
+
+    @property
+    def is_fault(self) -> bool:
+        """Only a missing feature lets a clause refuse an expression that a SELECT list accepts."""
+        if self.verdict == REFUSED:
+            return self.clause != "SELECT" and not self.ours.error.startswith(NOT_SUPPORTED)
+        return self.verdict in (UNEXPLAINED, INTERNAL_ERROR)
 
     def __str__(self) -> str:
         return f"{self.verdict} in {self.clause}: {self.sql}\n  {self.ours}\n  {self.theirs}"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from clauses import Clauses, Leaves
+from clauses import OTHER_VALUE, Clauses, Leaves
 from database import Database
 from expressions import Grammar
 from postgres import postgres_server
@@ -86,10 +86,8 @@ def test_each_clause_has_the_result_of_postgresql_with_new_and_cached_plans(conn
         seed += 1
     counts = Counter(outcome.verdict for outcome in found)
     print(*(f"{count:7} {name}" for name, count in counts.most_common()), sep="\n")
-    in_clauses = [outcome for outcome in found if outcome.clause != "SELECT"]
-    refused = {(o.clause, o.ours.error[:70]): o for o in in_clauses if o.verdict == REFUSED}
-    print(*refused.values(), sep="\n")
-    faults = [outcome for outcome in found if outcome.verdict in (UNEXPLAINED, INTERNAL_ERROR)]
+    print(*(outcome for outcome in found if outcome.verdict in (OTHER_VALUE, REFUSED)), sep="\n")
+    faults = [outcome for outcome in found if outcome.is_fault]
     print(*faults, sep="\n")
     assert not faults, f"{len(faults)} statements differ, such as {faults[0]}"
     assert counts[EQUAL] > 0.75 * len(found), counts
