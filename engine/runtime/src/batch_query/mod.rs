@@ -5,6 +5,7 @@
 //! on its own threads, and is cancelled when its future or stream is dropped.
 
 mod cancel;
+mod computed_keys;
 mod counting_join;
 mod current_time;
 mod disk;
@@ -269,7 +270,7 @@ async fn start(
 ///
 /// DataFusion may rely on an ordering and then destroy it by swapping the sides of a join or
 /// sorting below a `UNION`. It then rejects its own plan, which is created again without those
-/// optimisations.
+/// optimisations, and without [computed keys](computed_keys) in its aggregate calls.
 async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
     let planned = state.query_planner().create_physical_plan(plan, state).await;
     match planned {
@@ -280,7 +281,8 @@ async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<d
     config.options_mut().optimizer.join_reordering = false;
     config.options_mut().optimizer.repartition_sorts = false;
     let state = SessionStateBuilder::new_from_existing(state.clone()).with_config(config).build();
-    state.query_planner().create_physical_plan(plan, &state).await
+    let plan = computed_keys::of_aggregates(plan.clone())?;
+    state.query_planner().create_physical_plan(&plan, &state).await
 }
 
 /// Replaces each [`QueryTable`] with a readable [`BatchTable`].

@@ -9,16 +9,15 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
-    Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
+    Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, lit,
 };
 use rainstorm_core::traverse::TraversePlan as _;
 use rainstorm_functions::FramedCall;
 
+use super::computed_keys::ComputedKeys;
+
 /// Turns computed partition and sort keys into columns, and makes calls compute their own frames
 /// [if necessary](FramedCall).
-///
-/// DataFusion does not recognise that rows sorted by `ABS(CASE …)` are sorted, because it does not
-/// know the range of the argument, and it would reject its own plan.
 pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
     let changed = plan.replace_up_with_subqueries(|node| match &node {
         LogicalPlan::Window(window) => of_node(window).map(Transformed::yes),
@@ -28,45 +27,26 @@ pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 fn of_node(window: &Window) -> Result<LogicalPlan> {
-    let columns = |schema: &DFSchema| schema.iter().map(Expr::from).collect::<Vec<_>>();
-    let key_name = |place| key_name(place, &window.schema);
-    let mut keys: Vec<Expr> = Vec::new();
+    let mut keys = ComputedKeys::new(&window.schema);
     let mut calls =
         window.window_expr.iter().map(|it| it.clone().unalias_nested().data).collect::<Vec<_>>();
     for call in &mut calls {
         let Expr::WindowFunction(call) = call else { continue };
         let WindowFunctionParams { partition_by, order_by, .. } = &mut call.params;
         let all = partition_by.iter_mut().chain(order_by.iter_mut().map(|sort| &mut sort.expr));
-        for key in all.filter(|key| !matches!(key, Expr::Column(_) | Expr::Literal(..))) {
-            let place = keys.iter().position(|known| known == key).unwrap_or(keys.len());
-            let computed = std::mem::replace(key, ident(key_name(place)));
-            keys.extend((place == keys.len()).then_some(computed));
-        }
+        all.for_each(|key| keys.take(key));
     }
-    let (mut input, has_keys) = (Arc::clone(&window.input), !keys.is_empty());
-    let results = &window.schema.fields()[input.schema().fields().len()..];
-    if has_keys {
-        let keys = keys.into_iter().enumerate().map(|(place, key)| key.alias(key_name(place)));
-        let all = columns(input.schema()).into_iter().chain(keys).collect();
-        input = Arc::new(LogicalPlan::Projection(Projection::try_new(all, input)?));
-    }
+    let results = &window.schema.fields()[window.input.schema().fields().len()..];
+    let input = keys.add_to(&window.input)?;
     let named =
         |(call, result): (Expr, &FieldRef)| Ok(of_call(call, input.schema())?.alias(result.name()));
     let calls = calls.into_iter().zip(results).map(named).collect::<Result<_>>()?;
     let computed = LogicalPlan::Window(Window::try_new(calls, input)?);
-    if !has_keys {
+    if keys.is_empty() {
         return Ok(computed);
     }
-    Projection::try_new(columns(&window.schema), Arc::new(computed)).map(LogicalPlan::Projection)
-}
-
-/// Returns a name for a key that no column of `schema` has.
-fn key_name(place: usize, schema: &DFSchema) -> String {
-    let mut name = format!("key {place} of a window");
-    while schema.has_column_with_unqualified_name(&name) {
-        name.push('_');
-    }
-    name
+    let columns = window.schema.iter().map(Expr::from).collect();
+    Projection::try_new(columns, Arc::new(computed)).map(LogicalPlan::Projection)
 }
 
 /// Returns whether a call is a LEAD or LAG that DataFusion cannot compute row by row. With IGNORE
