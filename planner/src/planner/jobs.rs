@@ -1,5 +1,6 @@
 //! Groups the INSERTs of a script into jobs.
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
@@ -15,7 +16,7 @@ impl ScriptPlanner<'_> {
             |insert: &BoundInsert| self.pending.iter().any(|before| insert.waits_for(before));
         // An INSERT with a LIMIT must be able to finish independently of the others.
         let alone = bound.iter().any(BoundInsert::is_alone);
-        if alone || bound.iter().any(waits) {
+        if alone || bound.iter().any(waits) || self.replaces_pending_rows(&bound) {
             self.flush()?;
         }
         for insert in &bound {
@@ -25,6 +26,14 @@ impl ScriptPlanner<'_> {
         }
         self.pending.extend(bound);
         if alone { self.flush() } else { Ok(()) }
+    }
+
+    /// Returns whether later INSERTs may write the keys of pending ones that end. The later rows must win.
+    fn replaces_pending_rows(&self, later: &[BoundInsert]) -> bool {
+        let is_replaced = |before| later.iter().any(|insert| insert.shares_keys_with(before));
+        self.session.settings.semantics().version >= SemanticsVersion::V5
+            && self.pending.iter().any(is_replaced)
+            && self.pending.iter().all(|before| before.is_bounded(self.context()))
     }
 
     pub(super) fn bind(&self, inserts: &[Insert]) -> Result<Vec<BoundInsert>, SqlErrors> {

@@ -220,6 +220,16 @@ impl BoundInsert {
         upserts && self.table.table_catalog().is_some() && overlap(&self.table, &other.table)
     }
 
+    /// Returns whether both write a table with a key, so that their order decides its rows.
+    pub(crate) fn shares_keys_with(&self, other: &Self) -> bool {
+        !self.table.primary_key.is_empty() && overlap(&self.table, &other.table)
+    }
+
+    /// Returns whether its job is bounded.
+    pub(crate) fn is_bounded(&self, context: QueryContext<'_>) -> bool {
+        self.ends(context) == Some(true)
+    }
+
     /// Returns whether this INSERT must wait for an earlier one to finish.
     pub(crate) fn waits_for(&self, before: &Self) -> bool {
         let replaces = self.overwrite || before.overwrite;

@@ -357,6 +357,16 @@ fn consecutive_inserts_are_one_job() {
 }
 
 #[test]
+fn an_insert_waits_for_a_bounded_one_whose_keys_it_may_replace() {
+    check_steps(
+        "CREATE TABLE k (n BIGINT PRIMARY KEY NOT ENFORCED) WITH ('connector' = 'filesystem',
+           'path' = '/k', 'format' = 'csv', 'changelog.column' = 'op', 'changelog.mode' = 'upsert');
+         INSERT INTO k VALUES (1); INSERT INTO a VALUES (1); INSERT INTO k VALUES (1);",
+        &["table k created", "job(k a)", "job(k)"],
+    );
+}
+
+#[test]
 fn what_reads_the_result_of_an_insert_waits_for_it() {
     check_steps(
         "INSERT INTO a SELECT n FROM numbers; INSERT INTO b SELECT n FROM a; SELECT * FROM B;",
