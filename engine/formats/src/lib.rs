@@ -76,6 +76,7 @@ pub use limits::{
 };
 pub use notes::SAMPLE_HINT;
 pub use protobuf::{decode_varint, encode_varint};
+pub use raw::pattern::{LINE_COLUMN, LinePattern};
 pub use record_ends::RecordEnds;
 #[doc(hidden)]
 pub use subject_columns::{has_subject, subject_columns};

@@ -11,7 +11,9 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use parquet::arrow::arrow_reader::ArrowReaderOptions;
 use parquet::arrow::async_reader::AsyncFileReader;
 use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{
+    FileMetaData, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
+};
 use rainstorm_core::sync::lock;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -111,6 +113,29 @@ impl AsyncFileReader for ParquetBytes {
         let reader = ParquetMetaDataReader::new()
             .with_prefetch_hint(Some(FOOTER_BYTES))
             .with_arrow_reader_options(options);
-        async move { Ok(Arc::new(reader.load_and_finish(self, size).await?)) }.boxed()
+        async move { Ok(Arc::new(recounted(reader.load_and_finish(self, size).await?))) }.boxed()
     }
+}
+
+/// Makes the footer's number of rows that of the row groups. Some writers leave it at 0.
+fn recounted(metadata: ParquetMetaData) -> ParquetMetaData {
+    let counts = metadata.row_groups().iter().map(RowGroupMetaData::num_rows);
+    let rows = counts.fold(0, i64::saturating_add);
+    let file = metadata.file_metadata();
+    if file.num_rows() == rows {
+        return metadata;
+    }
+    let file = FileMetaData::new(
+        file.version(),
+        rows,
+        file.created_by().map(str::to_owned),
+        file.key_value_metadata().cloned(),
+        file.schema_descr_ptr(),
+        file.column_orders().cloned(),
+    );
+    ParquetMetaData::new(file, metadata.row_groups().to_vec())
+        .into_builder()
+        .set_column_index(metadata.column_index().cloned())
+        .set_offset_index(metadata.offset_index().cloned())
+        .build()
 }

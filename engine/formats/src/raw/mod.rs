@@ -1,8 +1,12 @@
 //! The `raw` format: a message is the value of the table's only column.
 //!
-//! As in Flink, a NULL message is a row with a NULL value, and the reverse.
+//! As in Flink, a NULL message is a row with a NULL value, and the reverse. With a `pattern`, the
+//! columns are the named groups of a regular expression.
 
 mod charset;
+mod groups;
+mod log_time;
+pub(crate) mod pattern;
 
 use std::sync::Arc;
 
@@ -21,6 +25,8 @@ use rainstorm_core::wording::type_sql;
 use rainstorm_core::{Error, Result};
 
 use self::charset::Charset;
+use self::groups::{GroupDecoder, YEAR};
+use self::pattern::{LinePattern, PATTERN};
 use super::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat};
 
 const CHARSET: OptionSpec = OptionSpec::new(
@@ -47,14 +53,22 @@ impl MessageFormat for RawFormat {
     }
 
     fn options(&self) -> &'static [OptionSpec] {
-        &[CHARSET, ENDIANNESS]
+        &[CHARSET, ENDIANNESS, PATTERN, YEAR]
     }
 
     fn decoder(&self, spec: &CodecSpec) -> OptionResult<Box<dyn MessageDecoder>> {
-        Ok(Box::new(RawCodec::new(spec)?))
+        let Some(pattern) = LinePattern::of(&spec.options)? else {
+            return Ok(Box::new(RawCodec::new(spec)?));
+        };
+        let charset = spec.options.parsed(&CHARSET, Charset::NAMES, Charset::named)?;
+        Ok(Box::new(GroupDecoder::new(pattern, charset.unwrap_or(Charset::Utf8), spec)?))
     }
 
     fn encoder(&self, spec: &CodecSpec) -> OptionResult<Box<dyn MessageEncoder>> {
+        if LinePattern::of(&spec.options)?.is_some() {
+            let message = "format 'raw' with a pattern can be read but not written";
+            return Err(OptionError::new(OptionSubject::Connector, message));
+        }
         Ok(Box::new(RawCodec::new(spec)?))
     }
 }
