@@ -102,11 +102,14 @@ pub mod users;
 pub mod verify;
 mod visit;
 mod walk;
+mod warnings;
 #[doc(hidden)]
 pub mod write;
 
 pub use compat::{catalog, script, session, statement, user};
 pub use explain::annotated_graph;
+#[doc(hidden)]
+pub use parse::type_from_text;
 pub use planner::Planner;
 #[doc(hidden)]
 pub use planner::{Followed, table_of_generation};

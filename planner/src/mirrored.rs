@@ -3,8 +3,6 @@
 //! A mirrored column records how the database compares it, and whether it has values that do not fit.
 //! These *notes* are traced through the bound plan, to the places where the values are used.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use arrow::datatypes::DataType;
@@ -29,16 +27,6 @@ const SEARCHING: [&str; 6] =
 
 /// The functions to which PostgreSQL passes a `char(n)` with its padding.
 const PADDED: [&str; 4] = ["concat", "concat_ws", "format", "octet_length"];
-
-thread_local! {
-    /// The warnings about the statement that this thread is planning.
-    static WARNINGS: RefCell<BTreeSet<String>> = RefCell::default();
-}
-
-/// Returns the warnings since the last call.
-pub(crate) fn take_warnings() -> BTreeSet<String> {
-    WARNINGS.take()
-}
 
 /// Collects the warnings about a bound query. Returns the details that its columns inherit, or nothing if
 /// it reads no column with a note.
@@ -117,7 +105,7 @@ fn warn(notes: &Notes, used: Use) {
         };
         let warning =
             format!("the result may differ from the database's: {} {advice}", note.origin);
-        WARNINGS.with_borrow_mut(|warnings| warnings.insert(warning));
+        crate::warnings::add(warning);
     }
 }
 

@@ -6,6 +6,7 @@
 //! - `specs`, `options` and `file_format` say how a table is stored.
 //! - `table_root` finds its files. `pattern` matches their names, and `selection` applies the commit
 //!   log to a pattern or to the directory of a partition.
+//! - `recorded` finds what the log says about the files, and `path_errors` explains a path without any.
 //! - `partition` maps rows to `column=value` directories.
 //! - `write` stages files, and `commit` publishes them.
 //! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
@@ -23,8 +24,11 @@ pub mod maintenance;
 pub mod options;
 #[doc(hidden)]
 pub mod partition;
+mod path_errors;
 #[doc(hidden)]
 pub mod pattern;
+#[doc(hidden)]
+pub mod recorded;
 #[doc(hidden)]
 pub mod retained_checkpoints;
 mod retention;

@@ -190,7 +190,10 @@ impl Options {
         let format = FileFormat::named(all.required(&FORMAT, OWNER)?)?;
         let prefix = format!("{}.", format.name());
         let belongs = |key: &str| {
-            !(key.starts_with("csv.") || key.starts_with("json.")) || key.starts_with(&prefix)
+            let key = if key == specs::PATTERN.key { "raw.pattern" } else { key };
+            let is_of_format =
+                ["csv.", "json.", "raw.pattern"].iter().any(|own| key.starts_with(own));
+            !is_of_format || key.starts_with(&prefix)
         };
         if let Some(other) = options.keys().find(|key| !belongs(key)) {
             return Err(OptionError::about(
@@ -205,6 +208,7 @@ impl Options {
         let compression = compression(&all, format)?;
         overwrite::is_dynamic(&all)?;
         sample_bytes(&all)?;
+        all.check(&specs::CURRENT_ROWS)?;
         let monitor = rolling::duration(&all, &specs::MONITOR_INTERVAL)?;
         let follow = all.boolean(&FOLLOW)?;
         if follow && !format.has_lines() {

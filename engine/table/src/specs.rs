@@ -1,7 +1,7 @@
 //! The declarations of the options of a `filesystem` table.
 
 use rainstorm_core::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
-use rainstorm_core::connector::{ON_ERROR, files};
+use rainstorm_core::connector::{ON_ERROR, files, results};
 use rainstorm_core::option::OptionSpec;
 use rainstorm_core::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
 
@@ -42,7 +42,7 @@ pub(super) const TRIM_BLANKS: OptionSpec = OptionSpec::new(
          after every delimiter.",
 )
 .or("auto");
-pub(super) const KEEP_SEPARATOR_ROWS: OptionSpec = OptionSpec::new(
+pub const KEEP_SEPARATOR_ROWS: OptionSpec = OptionSpec::new(
     "csv.keep-separator-rows",
     Boolean,
     "Whether rows of only delimiters at the end of a file are read. Otherwise they are dropped \
@@ -87,6 +87,14 @@ pub const STRICT: OptionSpec = OptionSpec::new(
          malformed, and an unknown column gets a warning. Inference sets it.",
 )
 .or("false");
+pub const CURRENT_ROWS: OptionSpec = OptionSpec::new(
+    results::CURRENT_ROWS,
+    Boolean,
+    "Whether a table without columns has the current rows of a changelog or an upsert result, and \
+         not its changes. `CURRENT_ROWS` sets it.",
+)
+.or("false");
+pub const PATTERN: OptionSpec = string("pattern", "Another name for `raw.pattern`.");
 pub(super) const MONITOR_INTERVAL: OptionSpec = OptionSpec::new(
     files::MONITOR_INTERVAL,
     Duration,
@@ -191,9 +199,11 @@ pub const SPECS: &[OptionSpec] = &[
     PATH,
     FORMAT,
     COMPRESSION,
+    PATTERN,
     ADDED_COLUMNS,
     SAMPLE_SIZE,
     STRICT,
+    CURRENT_ROWS,
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,

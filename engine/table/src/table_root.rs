@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
+use rainstorm_core::connector::results::{Announcement, Announcements};
 use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::storage::{Storage, s3};
@@ -42,6 +43,8 @@ pub struct TableRoot {
     scheme: String,
     /// The URL as the user wrote it.
     url: String,
+    /// Set if a running job writes this directory.
+    pub announcement: Option<Arc<Announcement>>,
 }
 
 /// What a table's path holds.
@@ -72,7 +75,15 @@ impl TableRoot {
                  choose another path"
             )));
         }
-        Ok(Self { store, path, pattern, scheme: scheme.to_owned(), url: url.to_owned() })
+        let announcement = storage.extension::<Announcements>().and_then(|all| all.find(url));
+        Ok(Self {
+            store,
+            path,
+            pattern,
+            scheme: scheme.to_owned(),
+            url: url.to_owned(),
+            announcement,
+        })
     }
 
     /// Returns whether the cluster stores its own data in this directory.
@@ -89,7 +100,13 @@ impl TableRoot {
     pub fn ancestors(&self) -> Vec<Self> {
         let ancestor = |depth: usize| {
             let path: Path = self.path.parts().take(depth).collect();
-            Self { url: self.display(&path), path, pattern: None, ..self.clone() }
+            Self {
+                url: self.display(&path),
+                path,
+                pattern: None,
+                announcement: None,
+                ..self.clone()
+            }
         };
         (usize::from(self.is_in_cloud())..self.path.parts().count()).map(ancestor).collect()
     }
@@ -273,47 +290,6 @@ impl TableRoot {
     pub fn reaches(&self, folder: &str) -> bool {
         let folder: Vec<_> = folder.split_terminator('/').collect();
         self.pattern.as_ref().is_none_or(|pattern| pattern.reaches(&folder))
-    }
-
-    /// Returns the error for a path without files.
-    pub fn nothing(&self) -> Error {
-        let url = &self.url;
-        let is_file = self.scheme == FILE;
-        let no_choice = if url.contains('{') {
-            "; '{' and '}' match literally and do not list alternatives"
-        } else {
-            ""
-        };
-        let message = match &self.pattern {
-            Some(_) => format!("no file matches '{url}', {}", self.wildcard()),
-            None if self.is_system_directory() => {
-                format!("'{url}' has no files other than system data, which no table can read")
-            }
-            None if is_file && url.contains('%') => format!(
-                "'{url}' is neither a file nor a directory with files: it stands for '{}', and a \
-                    '%' that is part of a name is written %25",
-                self.display(&self.path)
-            ),
-            None => format!("'{url}' is neither a file nor a directory with files"),
-        };
-        Error::Invalid(message + no_choice)
-    }
-
-    /// Describes the wildcard that makes the path a pattern, and how to escape it.
-    pub fn wildcard(&self) -> String {
-        let kinds = [
-            ('[', "begins a set of characters", "%5B"),
-            ('?', "stands for any character", "%3F"),
-            ('*', "stands for any characters", "%2A"),
-        ];
-        let found = kinds.iter().find(|(wildcard, ..)| self.url.contains(*wildcard));
-        let (wildcard, means, code) = found.unwrap_or(&kinds[2]);
-        let literal =
-            if self.scheme == FILE { (*code).to_owned() } else { format!("[{wildcard}]") };
-        format!(
-            "a pattern in which '{wildcard}' {means}; a '{wildcard}' that is part of a name is \
-                written {literal}"
-        )
     }
 
     /// Returns a file's metadata, or `None` if it does not exist.

@@ -1,5 +1,6 @@
 //! The options and settings that reach beyond a user's own data, and so are for admins.
 
+use rainstorm_core::connector::results::CURRENT_ROWS;
 use rainstorm_core::connector::{
     Connector, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE, connectors, named,
 };
@@ -45,7 +46,8 @@ const PLAIN_PROPERTIES: [&str; 22] = [
     "ssl.truststore.type",
 ];
 /// The beginnings of the options that say how a table is read, and not where from or as whom.
-const HINTS: [&str; 5] = ["monitor-interval", "streaming", "scan.", "source.", "sink.parallelism"];
+const HINTS: [&str; 6] =
+    [CURRENT_ROWS, "monitor-interval", "streaming", "scan.", "source.", "sink.parallelism"];
 /// The beginnings of the settings that name no place and no credentials.
 const SETTINGS: [&str; 15] = [
     "execution.buffer-timeout",

@@ -237,7 +237,7 @@ pub(crate) fn name_of(call: &Function) -> &str {
 }
 
 /// Returns the second argument of a call, if it is a number, a plain string or NULL.
-fn second_literal(call: &Function) -> Option<&Value> {
+pub(crate) fn second_literal(call: &Function) -> Option<&Value> {
     let FunctionArguments::List(list) = &call.args else { return None };
     let FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Value(second))) = list.args.get(1)?
     else {

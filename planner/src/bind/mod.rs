@@ -63,7 +63,7 @@ use rainstorm_functions::{Registry, WRAPPING_SUM, function_for, with_new_call_nu
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
-pub(crate) use self::dates::{corrected_call, name_of};
+pub(crate) use self::dates::{corrected_call, name_of, second_literal};
 use self::hinted::{CurrentHint, HintedTablePlanner};
 pub(crate) use self::inherited_order::RowOrder;
 pub(crate) use self::managed::Scans;
@@ -399,6 +399,9 @@ impl ContextProvider for Binder<'_> {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
             Some(RelationKind::Table(table)) if table.errors_of().is_some() => self.errors(table),
             Some(RelationKind::Table(table)) => {
+                if table.options.contains_key("path") {
+                    crate::infer::examine_declared(&table.with_options(&self.hint.options()));
+                }
                 let logs = followed(table).filter(|_| self.follows);
                 let source = self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))?;
                 if table.hides_columns() {

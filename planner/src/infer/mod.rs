@@ -5,6 +5,7 @@
 //! thread. Without one, such a statement is an error.
 
 mod external;
+mod recorded;
 mod scope;
 mod view;
 
@@ -19,6 +20,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::external::{external_input, external_table};
+pub(crate) use self::recorded::examine_declared;
 #[doc(hidden)]
 pub use self::scope::{DELTA_JOINS, FILTERS_ABOVE_STATE};
 pub(crate) use self::scope::{
@@ -27,7 +29,7 @@ pub(crate) use self::scope::{
 };
 pub use self::scope::{Inference, InferenceScope};
 pub(crate) use self::view::with_absolute_paths;
-use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
+use rainstorm_catalog::{Column, ColumnKind, Metadata, TableDefinition, undeclared};
 
 use crate::context::{QueryContext, Session};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -62,6 +64,7 @@ pub(crate) fn file_table(
     context: QueryContext<'_>,
     name: &Ident,
     hint: &[TableOption],
+    file_columns: FileColumns,
 ) -> Result<Option<Arc<TableDefinition>>, SqlErrors> {
     if !is_path(context.session, name) {
         return Ok(None);
@@ -92,7 +95,38 @@ pub(crate) fn file_table(
     table = table.with_options(hint);
     add_columns(&mut table, hint, name.span)?;
     check_options(&table, hint, &[], name.span)?;
+    if file_columns == FileColumns::Offered {
+        add_file_columns(&mut table);
+    }
     Ok(Some(scope::register(table)))
+}
+
+/// Whether the table of a path has the metadata of its files as columns, such as `file.name`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FileColumns {
+    Offered,
+    Omitted,
+}
+
+/// Begins the names of those columns.
+pub(crate) const FILE_PREFIX: &str = "file.";
+
+/// Adds the metadata of a table's files, unless its own columns have such names.
+fn add_file_columns(table: &mut TableDefinition) {
+    let is_taken = |column: &Column| {
+        format!("{}.", column.name.to_lowercase()).starts_with(FILE_PREFIX)
+            && (column.name.contains('.') || column.data_type.is_nested())
+    };
+    let Some(connector) = table.implementation().filter(|_| !table.columns.iter().any(is_taken))
+    else {
+        return;
+    };
+    for offered in connector.metadata(&table.options) {
+        if offered.key.starts_with(FILE_PREFIX) {
+            let kind = ColumnKind::Metadata(Metadata::new(None, true));
+            table.columns.push(Column { kind, ..undeclared(&offered.key, offered.data_type) });
+        }
+    }
 }
 
 /// Returns whether a table without physical columns can get them from its files.
@@ -118,11 +152,14 @@ pub(crate) fn add_columns(
 ) -> Result<(), SqlErrors> {
     check_keys(table, written, span)?;
     let path = table.options.get(PATH).map_or("", String::as_str);
-    let (mut columns, partitioned_by, options) = if let Some(own) = scope::written(path) {
+    let in_script = scope::written(path);
+    let is_stored = in_script.is_none();
+    let (mut columns, partitioned_by, options) = if let Some(own) = in_script {
         table.primary_key.clone_from(&own.primary_key);
         (own.physical_columns().cloned().collect(), own.partitioned_by, own.options)
     } else {
-        let found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
+        let mut found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
+        take_key(table, &mut found);
         let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
         (columns.collect::<Result<Vec<_>, _>>()?, found.partitioned_by, found.options)
     };
@@ -139,7 +176,17 @@ pub(crate) fn add_columns(
     if table.partitioned_by.is_empty() {
         table.partitioned_by = partitioned_by;
     }
+    if is_stored {
+        recorded::examine_inferred(table);
+    }
     Ok(())
+}
+
+/// Moves the primary key from the options that were found to the table.
+fn take_key(table: &mut TableDefinition, found: &mut InferredTable) {
+    if let Some(names) = found.options.remove(PRIMARY_KEY) {
+        table.primary_key = names.split(';').map(str::to_owned).collect();
+    }
 }
 
 /// Adds columns and options as [`add_columns`] does, if another system describes the table.
@@ -174,9 +221,7 @@ fn add_found(
     mut found: InferredTable,
     span: Span,
 ) -> Result<(), SqlErrors> {
-    if let Some(names) = found.options.remove(PRIMARY_KEY) {
-        table.primary_key = names.split(';').map(str::to_owned).collect();
-    }
+    take_key(table, &mut found);
     table.options.extend(found.options);
     let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
     table.columns.splice(..0, columns.collect::<Result<Vec<_>, _>>()?);
@@ -190,8 +235,12 @@ fn check_keys(
     span: Span,
 ) -> Result<(), SqlErrors> {
     let mut probe = table.clone();
-    let is_json = table.options.keys().any(|key| key.starts_with("json."));
-    let format = if is_json { "json" } else { "csv" };
+    let has = |prefix: &str| table.options.keys().any(|key| key.starts_with(prefix));
+    let format = match () {
+        () if has("json.") => "json",
+        () if has("raw.") || has("pattern") => "raw",
+        () => "csv",
+    };
     probe.options.entry("format".to_owned()).or_insert_with(|| format.to_owned());
     match capabilities(&probe.connector, &probe.connector_options()) {
         Err(error) if matches!(error.subject, OptionSubject::UnknownKey(_)) => {

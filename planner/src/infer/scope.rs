@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::InferredTable;
+use rainstorm_core::connector::results::Contents;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
 use rainstorm_core::graph::JobGraph;
@@ -81,6 +82,13 @@ pub trait Inference {
         _database: Option<&str>,
     ) -> rainstorm_core::Result<Vec<String>> {
         Err(cannot_list())
+    }
+
+    /// Returns what the commit log of the table of files with these options records, if somebody reads the
+    /// warnings that this may cause. It may block.
+    #[doc(hidden)]
+    fn contents(&self, _options: &BTreeMap<String, String>) -> Option<Contents> {
+        None
     }
 
     /// Estimates the rows of a table, if that is possible. It may block.
@@ -209,6 +217,11 @@ pub(crate) fn take_external() -> ExternalTables {
 pub(crate) fn rows(table: &TableDefinition) -> Option<u64> {
     let declared = table.implementation()?.reading().declared_rows(&table.options);
     declared.or_else(|| with_state(|state| Some(Rc::clone(&state.inference)))?.rows(table))
+}
+
+/// See [`Inference::contents`].
+pub(super) fn contents(options: &BTreeMap<String, String>) -> Option<Contents> {
+    with_state(|state| Some(Rc::clone(&state.inference)))?.contents(options)
 }
 
 /// See [`Inference::estimate`]. The error has no position.

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use rainstorm_core::connector::results::CURRENT_ROWS;
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Select, Spanned, TableFactor, VisitMut,
     VisitorMut,
@@ -10,7 +11,9 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
 
 use super::dialect::RainstormDialect;
+use super::names::WINDOW_FUNCTIONS;
 use super::paths::Paths;
+use super::tokens::is_word;
 use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, ORDERED, TABLE};
@@ -74,6 +77,63 @@ pub(super) fn take(tokens: Vec<TokenWithSpan>) -> (Vec<TokenWithSpan>, Vec<Comme
 /// Parses the contents of hints.
 pub(super) fn parse(source: &Source, comments: Vec<Comment>) -> Result<Vec<Hint>, SqlError> {
     comments.into_iter().map(|comment| parse_comment(source, comment)).collect()
+}
+
+/// Replaces `TABLE(CURRENT_ROWS('path'))`, or the call alone, with the path, and gives that the hint which
+/// applies its changes.
+///
+/// # Errors
+/// If the call after TABLE has another argument.
+pub(super) fn rewrite_current_rows(
+    tokens: &mut Vec<TokenWithSpan>,
+    hints: &mut Vec<Hint>,
+) -> Result<(), SqlError> {
+    for at in (1..tokens.len().saturating_sub(1)).rev() {
+        let is = |index: usize, wanted: Token| {
+            tokens.get(index).is_some_and(|found| found.token == wanted)
+        };
+        let is_call = tokens.get(at).is_some_and(|name| is_word(name, "CURRENT_ROWS"))
+            && is(at + 1, Token::LParen);
+        if !is_call {
+            continue;
+        }
+        let is_wrapped = at > 1 && is(at - 1, Token::LParen) && is_word(&tokens[at - 2], "TABLE");
+        let is_window = |name| WINDOW_FUNCTIONS.iter().any(|window| is_word(name, window));
+        let is_table = is_wrapped
+            || ["FROM", "JOIN", "TABLE"].iter().any(|word| is_word(&tokens[at - 1], word))
+            || (at > 1 && is(at - 1, Token::LParen) && is_window(&tokens[at - 2]));
+        if !is_table {
+            continue;
+        }
+        let (start, end) = if is_wrapped { (at - 2, at + 4) } else { (at, at + 3) };
+        let is_closed = is(at + 3, Token::RParen) && is(end, Token::RParen);
+        let is_path =
+            |path: &&TokenWithSpan| is_closed && matches!(path.token, Token::SingleQuotedString(_));
+        let Some(path) = tokens.get(at + 2).filter(is_path).cloned() else {
+            let message = "CURRENT_ROWS takes a path in single quotes";
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, tokens[at].span, message);
+            return Err(error.with_help("a declared table has its current rows by itself"));
+        };
+        let (span, after) = (tokens[at].span, path.span.end);
+        for hint in hints.iter_mut().filter(|hint| hint.after == tokens[end].span.end) {
+            hint.after = after;
+        }
+        let option = TableOption {
+            key: CURRENT_ROWS.to_owned(),
+            value: true.to_string(),
+            key_span: span,
+            value_span: span,
+        };
+        hints.push(Hint {
+            is_of_select: false,
+            is_ordered: false,
+            options: vec![option],
+            span,
+            after,
+        });
+        tokens.splice(start..=end, [path]);
+    }
+    Ok(())
 }
 
 fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {

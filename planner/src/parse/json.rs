@@ -111,7 +111,7 @@ impl Clauses {
     }
 
     /// Appends the clauses to a path.
-    fn attach(self, mut path: Expr) -> Expr {
+    pub(crate) fn attach(self, mut path: Expr) -> Expr {
         if let Some((data_type, span)) = self.returning {
             path = phrase(path, RETURNING, keywords(&data_type, span));
         }

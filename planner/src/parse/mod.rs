@@ -83,7 +83,8 @@ pub(crate) use table_argument::PARTITION;
 pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;
 pub(crate) use tree::{call, cast, custom_type, named_type};
-pub(crate) use types::{FlinkTypePlanner, INTERVAL, type_from_text};
+pub use types::type_from_text;
+pub(crate) use types::{FlinkTypePlanner, INTERVAL};
 pub(crate) use with::has_writing_with;
 pub(crate) use write::write_verb;
 
@@ -149,9 +150,11 @@ pub(crate) fn parse_annotated<T>(
 ///
 /// # Errors
 /// If the text cannot be tokenized.
-pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
+pub(crate) fn parse_each(
+    text: &str,
+    mut is_postgres: bool,
+) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let source = Source::new(text);
-    let mut is_postgres = false;
     let statements = split(text)?.into_iter().flat_map(tokens::for_each_object).map(|tokens| {
         let parsed = parse_tokens(&source, tokens.clone(), is_postgres);
         let selected = parsed.as_ref().ok().and_then(|it| selects_postgres(&it.statement));
@@ -202,7 +205,8 @@ fn parse_tokens(
         let rest = tokens.split_off(start);
         tokens.extend(tokens::in_postgres(rest));
     }
-    let hints = hint::parse(source, comments)?;
+    let mut hints = hint::parse(source, comments)?;
+    hint::rewrite_current_rows(&mut tokens, &mut hints)?;
     tokens::rewrite_versions(&mut tokens);
     let as_of = subscribe::take_as_of(&mut tokens)?;
     let keeps_state = materialized::take_keep_state(&mut tokens);

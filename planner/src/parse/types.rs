@@ -106,7 +106,7 @@ fn nullable(data_type: &DataType) -> DataType {
 }
 
 /// Parses a type from a string. Returns `None` if it is not one of Flink's types.
-pub(crate) fn type_from_text(text: &str) -> Option<DataType> {
+pub fn type_from_text(text: &str) -> Option<DataType> {
     let tokens = Tokenizer::new(&RainstormDialect, text).tokenize_with_location().ok()?;
     let tokens = adapt_tokens(tokens);
     let mut parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);

@@ -1,13 +1,13 @@
-//! Warns of valid SQL that does not mean what it means in PostgreSQL.
+//! Warns of valid SQL that does not mean what it means in PostgreSQL or DuckDB.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use rainstorm_core::semantics::Semantics;
-use sqlparser::ast::{Expr, Select, SelectItem, Visit, Visitor};
+use sqlparser::ast::{Expr, Function, Select, SelectItem, Value, Visit, Visitor};
 
-use crate::bind::{corrected_call, name_of};
+use crate::bind::{corrected_call, name_of, second_literal};
 use crate::settings::Settings;
 use crate::syntax::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
@@ -26,17 +26,17 @@ pub(super) fn warnings(
     has_bare_decimal: bool,
     settings: &Settings,
 ) -> BTreeSet<String> {
-    if settings.is_postgres() {
-        return BTreeSet::new();
-    }
-    let warnings = has_bare_decimal.then(|| BARE_DECIMAL.to_owned()).into_iter().collect();
-    let mut advisor = Advisor { semantics: settings.semantics(), warnings };
+    let is_postgres = settings.is_postgres();
+    let warnings = (has_bare_decimal && !is_postgres).then(|| BARE_DECIMAL.to_owned());
+    let warnings = warnings.into_iter().collect();
+    let mut advisor = Advisor { semantics: settings.semantics(), is_postgres, warnings };
     advisor.statement(&parsed.statement);
     advisor.warnings
 }
 
 struct Advisor {
     semantics: Semantics,
+    is_postgres: bool,
     warnings: BTreeSet<String>,
 }
 
@@ -93,12 +93,20 @@ impl Visitor for Advisor {
             }
             _ => false,
         };
-        self.warnings.extend(select.projection.iter().any(is_series).then(|| SERIES.to_owned()));
+        let has_series = !self.is_postgres && select.projection.iter().any(is_series);
+        self.warnings.extend(has_series.then(|| SERIES.to_owned()));
         ControlFlow::Continue(())
     }
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Infallible> {
-        if let Expr::Function(call) = expr
+        let Expr::Function(call) = expr else { return ControlFlow::Continue(()) };
+        if let Some(pattern) = strftime_pattern(call, self.is_postgres) {
+            self.warnings.insert(format!(
+                "the pattern '{pattern}' of {} is read as Java's, in which % is an ordinary \
+                 character, so the result is NULL or wrong; write it as in 'yyyy-MM-dd HH:mm:ss'",
+                name_of(call).to_uppercase()
+            ));
+        } else if !self.is_postgres
             && let Some(meaning) =
                 corrected_call(call, self.semantics).and_then(|it| it.misunderstanding)
         {
@@ -110,6 +118,21 @@ impl Visitor for Advisor {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// Returns the pattern of a function that takes those of Java, if it is written for `strftime`.
+fn strftime_pattern(call: &Function, is_postgres: bool) -> Option<&str> {
+    let is_any = |names: &[&str]| names.iter().any(|name| name_of(call).eq_ignore_ascii_case(name));
+    // PostgreSQL's functions of these names refuse such a pattern.
+    let takes_pattern = (!is_postgres && is_any(&["to_timestamp", "to_date"]))
+        || is_any(&["to_timestamp_ltz", "unix_timestamp", "date_format", "from_unixtime"]);
+    let Value::SingleQuotedString(pattern) = second_literal(call).filter(|_| takes_pattern)? else {
+        return None;
+    };
+    let mut fields = pattern.split('%').skip(1);
+    fields
+        .any(|field| field.starts_with(|letter| "YymdHMSFTbe".contains(letter)))
+        .then_some(pattern)
 }
 
 /// Returns whether an expression calls GENERATE_SERIES, and does not treat the result as an array.

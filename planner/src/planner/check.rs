@@ -60,10 +60,11 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     fn script(&mut self) -> Vec<Finding> {
-        let attempts = match parse::parse_each(self.text) {
-            Ok(attempts) => attempts,
-            Err(errors) => return errors.0.into_iter().map(Finding::from).collect(),
-        };
+        let attempts =
+            match parse::parse_each(self.text, self.planner.session.settings.is_postgres()) {
+                Ok(attempts) => attempts,
+                Err(errors) => return errors.0.into_iter().map(Finding::from).collect(),
+            };
         for attempt in &attempts {
             let checked = match &attempt.parsed {
                 Ok(parsed) => {

@@ -9,6 +9,7 @@ use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use crate::infer::{FileColumns, file_table};
 use crate::resolve::resolve_query;
 use crate::steps::{JobPlan, Step, TimedStep};
 use crate::syntax::{NameFilter, ParsedStatement, Statement, TableCommand};
@@ -16,7 +17,7 @@ use crate::{query, show};
 
 impl ScriptPlanner<'_> {
     pub(super) fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
-        if let Some(table) = crate::infer::file_table(self.context(), name, &[])? {
+        if let Some(table) = file_table(self.context(), name, &[], FileColumns::Omitted)? {
             self.push(Step::Rows(show::describe_table(&table)));
             return Ok(());
         }

@@ -51,7 +51,6 @@ use sqlparser::tokenizer::Span;
 use crate::context::{QueryContext, Session};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::mirrored;
 use crate::parse::names::Qualified;
 use crate::parse::{self, Template};
 use crate::passwords::Passwords;
@@ -292,10 +291,10 @@ impl<'a> ScriptPlanner<'a> {
         }
     }
 
-    /// Plans a statement of the script, after the warnings about the mirrored columns that it uses.
+    /// Plans a statement of the script, after the warnings about the tables that it reads.
     fn examined_statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         self.serve_waiting_tables(&parsed.statement);
-        mirrored::take_warnings();
+        crate::warnings::take();
         self.begin_statement(Some(&parsed.statement))?;
         let (first, pending) = (self.steps.len(), self.pending.len());
         self.authorized_statement(self.reading_identity(parsed).as_ref().unwrap_or(parsed))?;
@@ -305,7 +304,7 @@ impl<'a> ScriptPlanner<'a> {
             pending,
         )?;
         let own = self.steps.split_off(first.min(self.steps.len()));
-        for message in mirrored::take_warnings() {
+        for message in crate::warnings::take() {
             self.push(Step::Warning { message });
         }
         self.steps.extend(own);

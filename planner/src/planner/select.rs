@@ -47,6 +47,8 @@ impl ScriptPlanner<'_> {
             && !self.variables.contains_key(POSTGRES_PORT)
             && let Some(error) = errors.0.first_mut()
             && error.code == SqlErrorCode::UnknownTable
+            // The error about a path says what is wrong with its files.
+            && !error.message.contains('/')
         {
             error.help.get_or_insert_with(|| SCRIPT_TABLES.to_owned());
         }

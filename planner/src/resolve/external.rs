@@ -25,7 +25,7 @@ impl Resolver<'_> {
     ) -> Result<Option<Arc<TableDefinition>>, SqlErrors> {
         let session = self.context.session;
         if infer::is_path(session, name) || session.external_table(&name.value).is_none() {
-            return infer::file_table(self.context, name, hint);
+            return infer::file_table(self.context, name, hint, self.file_columns);
         }
         // The query of a view is checked when it is bound.
         if self.view_depth == 0 {

@@ -11,6 +11,7 @@ mod errors;
 mod expanded_size;
 mod expression;
 mod external;
+mod file_columns;
 mod flink_functions;
 mod kind;
 mod names;
@@ -212,6 +213,8 @@ struct Resolver<'a> {
     parameters: Vec<Field>,
     /// The sequences that a stored expression uses.
     sequences: Vec<String>,
+    /// Whether the paths of the current FROM clause have the metadata of their files.
+    file_columns: infer::FileColumns,
 }
 
 impl<'a> Resolver<'a> {
@@ -226,6 +229,7 @@ impl<'a> Resolver<'a> {
             takes_rows: false,
             parameters: Vec::new(),
             sequences: Vec::new(),
+            file_columns: infer::FileColumns::Omitted,
         }
     }
 

@@ -30,22 +30,29 @@ pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
     Some(Expr::CompoundIdentifier(vec![relation, name.clone()]))
 }
 
-/// Qualifies the columns in the arguments of UNNEST that an enclosing query has too. DataFusion looks
-/// for them in both queries at once.
+/// Prepares the arguments of UNNEST, which DataFusion binds as references to an outer query. It finds no
+/// nested fields there, and looks for a column in the enclosing query at the same time.
 pub(super) fn qualify_lateral(arguments: &mut Vec<Expr>, scope: &Scope<'_>) {
     let is_query = |part: &Expr| match part {
         Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    if scope.outer.is_none() || visit_expressions(arguments, is_query).is_break() {
+    if visit_expressions(arguments, is_query).is_break() {
         return;
     }
-    change_expressions(arguments, |part| {
-        if let Expr::Identifier(name) = part
-            && let Some(qualified) = of_enclosing(name, scope)
-        {
-            *part = qualified;
+    change_expressions(arguments, |part| match part {
+        Expr::Identifier(name) if scope.outer.is_some() => {
+            if let Some(qualified) = of_enclosing(name, scope) {
+                *part = qualified;
+            }
         }
+        Expr::CompoundIdentifier(names) if scope.relation(&names[0].value).is_some() => {
+            outer_fields(part, 2, 1);
+        }
+        Expr::CompoundIdentifier(names) if scope.find(&names[0].value).one().is_some() => {
+            outer_fields(part, 1, 1);
+        }
+        _ => {}
     });
 }
 
@@ -154,6 +161,9 @@ impl Resolver<'_> {
         expr: &mut Expr,
         scope: &Scope<'_>,
     ) -> Option<DataType> {
+        if super::file_columns::join_name(expr, scope) {
+            return self.typed_expression(expr, scope);
+        }
         let Expr::CompoundIdentifier(names) = expr else { return None };
         let is_marked = names[0].value.is_empty();
         if is_marked {

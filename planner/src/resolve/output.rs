@@ -123,7 +123,7 @@ pub(super) fn written_out(item: SelectItem, scope: &Scope<'_>) -> Vec<SelectItem
                 name.0.iter().filter_map(ObjectNamePart::as_ident).cloned().collect();
             match path.as_slice() {
                 [ident] if let Some(relation) = scope.relation(&ident.value) => {
-                    (scope.relations.len() > 1)
+                    (scope.relations.len() > 1 || relation.columns.has_hidden())
                         .then(|| star::of_one(relation, name.span()))
                         .flatten()
                 }

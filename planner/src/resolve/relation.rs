@@ -292,7 +292,7 @@ impl Resolver<'_> {
         };
         *name = Ident::with_quote_and_span('`', name.span, &table.name);
         self.table_hints(&table, hints);
-        Columns::of_schema(&table.schema())
+        super::file_columns::of_path(&table)
     }
 
     pub(super) fn no_relation(&mut self, name: &str, span: Span) {

@@ -20,6 +20,8 @@ pub(super) struct OutputColumn {
     pub(super) is_key: bool,
     /// Whether it is a BOOLEAN that its database treats as a number.
     pub(super) is_number: bool,
+    /// Whether `*` leaves it out.
+    pub(super) is_hidden: bool,
     /// The length that it has been declared with in its table.
     pub(super) length: Option<usize>,
     /// The name that it had before it was made unique.
@@ -35,6 +37,7 @@ impl OutputColumn {
             kind,
             is_key: false,
             is_number: false,
+            is_hidden: false,
             length: None,
             repeated_name: None,
         }
@@ -105,6 +108,15 @@ impl Columns {
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.list.iter().map(|column| column.name.as_str())
+    }
+
+    /// Returns the names of the columns that `*` expands to.
+    pub(super) fn shown_names(&self) -> impl Iterator<Item = &str> {
+        self.list.iter().filter(|column| !column.is_hidden).map(|column| column.name.as_str())
+    }
+
+    pub(super) fn has_hidden(&self) -> bool {
+        self.list.iter().any(|column| column.is_hidden)
     }
 
     pub(super) fn extend(&mut self, other: &Self) {

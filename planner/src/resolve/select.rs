@@ -6,7 +6,7 @@ use sqlparser::ast::{
 
 use super::desugar::{frame, using, whole_row, window};
 use super::scope::{Columns, OutputColumn, Scope};
-use super::{Resolver, output, postgres};
+use super::{Resolver, file_columns, output, postgres};
 
 impl Resolver<'_> {
     pub(super) fn select(
@@ -17,10 +17,13 @@ impl Resolver<'_> {
     ) -> Columns {
         self.errors.extend(window::expand(select, order_by.as_deref_mut()));
         let mut scope = Scope { outer, ..Scope::default() };
+        let wanted = file_columns::wanted_by(select, order_by.as_deref());
+        let enclosing = std::mem::replace(&mut self.file_columns, wanted);
         for table in &mut select.from {
             let shown = self.table_with_joins(table, &mut scope);
             scope.shown.extend(shown);
         }
+        self.file_columns = enclosing;
         let items = std::mem::take(&mut select.projection);
         select.projection =
             items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();

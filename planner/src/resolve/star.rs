@@ -36,7 +36,7 @@ impl StarColumn {
 
 /// Returns all columns of the relation at `index` in its scope.
 pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<StarColumn> {
-    let names = relation.columns.names();
+    let names = relation.columns.shown_names();
     names.map(|name| StarColumn { relations: vec![index], name: name.to_owned() }).collect()
 }
 
@@ -100,8 +100,15 @@ pub(super) fn merged(
     }
 }
 
-/// Expands `*` over several relations. Returns `None` if only binding knows all their columns.
+/// Expands `*` over several relations, or over one with hidden columns. Returns `None` if only binding
+/// knows all their columns.
 pub(super) fn written_out(span: Span, scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
+    if let [only] = &scope.relations[..]
+        && only.columns.has_hidden()
+    {
+        let name = |name| Expr::Identifier(Ident::with_quote_and_span('`', span, name));
+        return Some(only.columns.shown_names().map(name).map(SelectItem::UnnamedExpr).collect());
+    }
     if scope.relations.len() < 2 || !scope.is_known() {
         return None;
     }
@@ -115,7 +122,7 @@ pub(super) fn of_one(relation: &RelationScope, span: Span) -> Option<Vec<SelectI
     }
     relation
         .columns
-        .names()
+        .shown_names()
         .map(|name| named(relation, name, span).map(SelectItem::UnnamedExpr))
         .collect()
 }

@@ -73,7 +73,7 @@ pub(super) fn read(functions: &Registry, script: &str) -> Result<Catalog, SqlErr
 /// hides the following statements. Such a script is split where its layout shows a new statement.
 fn statements(script: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     if !script.contains("\\'") || is_valid(script) {
-        return parse::parse_each(script);
+        return parse::parse_each(script, false);
     }
     let separator = format!("{END}CREATE ");
     let starts = script.match_indices(&separator).map(|(index, _)| index + END.len());
@@ -95,7 +95,7 @@ fn is_valid(text: &str) -> bool {
 /// Parses a part of a script. If it is invalid, it counts as one statement.
 fn parse_part(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let Some(error) = parse::parse_script(text).err().and_then(|it| it.0.into_iter().next()) else {
-        return parse::parse_each(text);
+        return parse::parse_each(text, false);
     };
     // The kind and the name precede the first string.
     let head = text.split('\'').next().unwrap_or_default();

@@ -27,6 +27,7 @@ use crate::sql_state;
 pub(crate) type Events = mpsc::Sender<Result<ExecuteEvent, Status>>;
 
 /// Why a script stops early. Output that was already published remains.
+#[derive(Clone)]
 pub(crate) enum Stop {
     Failed(Failed),
     /// This job was cancelled.

@@ -3,21 +3,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::block_on;
-use rainstorm_base::time::SystemClock;
+use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_catalog::TableDefinition;
 use rainstorm_catalog::{ExternalCatalog, SharedSource};
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
+use rainstorm_core::connector::results::Contents;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection, Upstream};
 use rainstorm_core::connector::{Connector, ConnectorContext};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::is_written_by_jobs;
-use rainstorm_filesystem::infer::{InferredTable, InferredTables, infer};
+use rainstorm_filesystem::infer::{InferredTable, InferredTables, contents, infer};
 use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
 use rainstorm_planner::infer::{Inference, InferenceScope};
@@ -30,6 +32,10 @@ use crate::view_estimate::{Measured, newest};
 
 /// Begins the paths in SDFS.
 const SDFS: &str = "sdfs://";
+/// How long a statement waits for a read that can only cause a warning.
+pub(crate) const ADVICE_TIMEOUT: Duration = Duration::from_secs(3);
+
+type KnownContents = BTreeMap<String, Option<Contents>>;
 
 /// The inference of one script. It examines the files of each table once. Clones share the results.
 #[derive(Debug, Clone)]
@@ -40,6 +46,8 @@ pub struct FileInference {
     choices: Arc<Mutex<BTreeMap<String, Option<String>>>>,
     /// Whether a new subject keeps its written plan.
     is_fixed: bool,
+    /// What the commit log of each path records. It is `None` if nobody reads the script's warnings.
+    contents: Option<Arc<Mutex<KnownContents>>>,
 }
 
 impl FileInference {
@@ -47,7 +55,12 @@ impl FileInference {
     #[must_use]
     pub fn new(storage: Storage, known: InferredTables) -> Self {
         let tables = Arc::new(Mutex::new(known));
-        Self { storage, tables, choices: Arc::default(), is_fixed: false }
+        Self { storage, tables, choices: Arc::default(), is_fixed: false, contents: None }
+    }
+
+    /// Makes the planner compare the tables that are read with their commit logs.
+    pub(crate) fn with_contents(self) -> Self {
+        Self { contents: Some(Arc::default()), ..self }
     }
 
     /// Makes it repeat these choices and make no others. With `None`, the planner chooses.
@@ -172,6 +185,24 @@ impl Inference for Blocking {
         let context = ConnectorContext { storage, ..ConnectorContext::for_planning() };
         let found = self.cancelled.run_until_cancelled(is_written_by_jobs(options, &context));
         block_on(&self.runtime, found).ok_or_else(cancelled)?
+    }
+
+    fn contents(&self, options: &BTreeMap<String, String>) -> Option<Contents> {
+        let known = self.inference.contents.as_ref()?;
+        let path = options.get("path")?;
+        if let Some(found) = lock(known).get(path) {
+            return found.clone();
+        }
+        // The scan reports any error.
+        let read = self.cancelled.run_until_cancelled(async {
+            tokio::select! {
+                found = contents(&self.inference.storage, options) => found.ok().flatten(),
+                () = SystemClock.sleep(ADVICE_TIMEOUT), if !path.starts_with(SDFS) => None,
+            }
+        });
+        let found = block_on(&self.runtime, read).flatten();
+        lock(known).insert(path.clone(), found.clone());
+        found
     }
 
     fn rows(&self, table: &TableDefinition) -> Option<u64> {

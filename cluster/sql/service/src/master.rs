@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_core::Error;
+use rainstorm_core::connector::results::Announcements;
 use rainstorm_macros::boxed;
 use rainstorm_master::context::Context;
 use rainstorm_master::coordinator::Coordinator;
@@ -67,10 +68,11 @@ impl Master {
     #[doc(hidden)]
     #[boxed]
     pub async fn open_with_limits(
-        node: Context,
+        mut node: Context,
         term: u64,
         limits: QueryLimits,
     ) -> Result<Self, Error> {
+        node.connectors.storage = node.connectors.storage.with_extension(Announcements::default());
         let coordinator = Coordinator::open(node, term).await?;
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));

@@ -7,10 +7,13 @@
 //! - `source` reads files, and `watch` discovers new files and appended lines.
 //! - `sink` stages and commits files.
 //! - [`feed`] follows the commits of a table without a job.
+//! - `earlier_rows` tells what a directory holds before a job adds to it.
 //! - `relations` is where `rainstorm-relation` adds the recent changes of a managed relation.
 //! - [`infer`] derives the columns of a table from its files.
 
 mod declaration;
+#[doc(hidden)]
+pub mod earlier_rows;
 pub mod export;
 pub mod feed;
 pub mod infer;

@@ -12,6 +12,7 @@ use self::keys::{
     POSITIONS, PRIMARY_KEY, SHARED_TABLES,
 };
 use super::SourceSpec;
+use crate::connector::results::Description;
 
 type Values = BTreeMap<String, String>;
 
@@ -41,6 +42,7 @@ pub(crate) mod keys {
     pub(super) const IS_NORMALIZED: &str = "is normalized";
     pub(super) const COMPUTED_FROM: &str = "computed from";
     pub(super) const JSON_COLUMNS: &str = "json columns";
+    pub(super) const DESCRIPTION: &str = "described as";
     pub(super) const SHARED_TABLES: &str = "shared tables";
     pub(super) const OVERWRITE_PARTITION: &str = "sink.overwrite.partition";
     pub(super) const OVERWRITE_READ: &str = "sink.overwrite.reads";
@@ -200,6 +202,9 @@ pub struct SinkRequest {
     /// The indices of the columns whose strings are JSON, if the table holds documents.
     #[doc(hidden)]
     pub json_columns: Vec<usize>,
+    /// What a directory of files records about the table.
+    #[doc(hidden)]
+    pub description: Option<Description>,
 }
 
 /// The parts of an INSERT OVERWRITE statement that its sink needs, beyond the table's options.
@@ -237,7 +242,13 @@ impl SinkRequest {
         let json_columns =
             options.get(keys::JSON_COLUMNS).into_iter().flat_map(|list| list.split(';'));
         let json_columns = json_columns.filter_map(|index| index.parse().ok()).collect();
-        Self { data_identity: options.get(DATA_IDENTITY).cloned(), overwrite, json_columns }
+        let description = options.get(keys::DESCRIPTION);
+        Self {
+            data_identity: options.get(DATA_IDENTITY).cloned(),
+            overwrite,
+            json_columns,
+            description: description.and_then(|json| serde_json::from_str(json).ok()),
+        }
     }
 
     /// Changes the request in the options of a sink.
@@ -247,6 +258,8 @@ impl SinkRequest {
         set(options, DATA_IDENTITY, request.data_identity);
         let json_columns: Vec<_> = request.json_columns.iter().map(ToString::to_string).collect();
         set(options, keys::JSON_COLUMNS, joined(&json_columns, ";"));
+        let description = request.description.map(|description| serde_json::json!(description));
+        set(options, keys::DESCRIPTION, description.map(|json| json.to_string()));
         request.overwrite.add_to(options);
     }
 }

@@ -6,11 +6,18 @@ use super::string::characters;
 /// The maximum number of steps, which are followed recursively.
 const STEPS_MAX: usize = 200;
 
+/// Precedes the mode of a path that follows the SQL standard and not Flink, as in PostgreSQL.
+#[doc(hidden)]
+pub const STANDARD: &str = "standard ";
+
 /// A compiled path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Path {
     /// Whether a missing value is an empty result and not an error.
     pub is_lax: bool,
+    /// Whether it has the prefix [`STANDARD`].
+    #[doc(hidden)]
+    pub is_standard: bool,
     /// The first steps, which a [`Finder`](super::finder::Finder) takes while it validates.
     pub place: Vec<Child>,
     /// The other steps.
@@ -54,13 +61,14 @@ pub enum PathError {
 }
 
 impl Path {
-    /// Compiles a path. Without a mode, it is strict.
+    /// Compiles a path. Without a mode, it is strict unless it follows the standard.
     pub fn parse(text: &str) -> Result<Self, PathError> {
-        let text = text.trim();
+        let is_standard = text.starts_with(STANDARD);
+        let text = text.trim_start_matches(STANDARD).trim();
         let (is_lax, text) = match text.split_once(char::is_whitespace) {
             Some((mode, path)) if mode.eq_ignore_ascii_case("lax") => (true, path.trim_start()),
             Some((mode, path)) if mode.eq_ignore_ascii_case("strict") => (false, path.trim_start()),
-            _ => (false, text),
+            _ => (is_standard, text),
         };
         let mut parser = Parser { rest: text, steps: Vec::new() };
         if !parser.accept("$") && !parser.accept("@") {
@@ -69,7 +77,13 @@ impl Path {
         while !parser.rest.is_empty() {
             parser.step()?;
         }
-        Ok(Self::new(is_lax, parser.steps))
+        Ok(Self { is_standard, ..Self::new(is_lax, parser.steps) })
+    }
+
+    /// Returns whether it selects at most one value, and not an array of all matches.
+    #[doc(hidden)]
+    pub fn is_definite(&self) -> bool {
+        self.rest.iter().all(Step::is_definite)
     }
 
     /// Returns the path to a member of the root.
@@ -94,7 +108,7 @@ impl Path {
         };
         let place: Vec<Child> = rest.iter().map_while(child).collect();
         rest.drain(..place.len());
-        Self { is_lax, place, rest }
+        Self { is_lax, is_standard: false, place, rest }
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) async fn exists(root: &TableRoot, number: u64) -> Result<bool> {
 }
 
 /// Reads a commit or a pack; `None` if the file does not exist.
-pub(super) async fn read(
+pub(crate) async fn read(
     root: &TableRoot,
     file: CommitRange,
 ) -> Result<Option<Vec<(u64, Commit)>>> {

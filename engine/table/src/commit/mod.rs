@@ -15,7 +15,7 @@ pub mod committer;
 pub mod flush;
 pub mod locations;
 pub mod log;
-mod log_files;
+pub(crate) mod log_files;
 pub mod names;
 pub mod overwrite;
 pub(crate) mod ownership;

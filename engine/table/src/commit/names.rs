@@ -9,6 +9,8 @@ const NUMBERS_OF_PART: usize = 5;
 const OPERATOR_DIGITS: usize = 16;
 /// The length of the random id in the name of a rewritten file.
 const ID_DIGITS: usize = 32;
+/// The length of the id that tells the runs of a job apart.
+const RUN_DIGITS: usize = 8;
 
 /// Returns whether a file is named as sinks and compaction name theirs. If such a file is not in
 /// the table, it is about to be committed, or has been rolled back or replaced.
@@ -26,6 +28,14 @@ pub fn job_of(name: &str) -> Option<&str> {
         let is_numbered = |part: &str| is_number(part) || is_hex(part, OPERATOR_DIGITS);
         parts.by_ref().take(NUMBERS_OF_PART).all(is_numbered).then(|| parts.next())?
     })
+}
+
+/// Returns a job's own name, given the name under which one of its runs commits.
+pub fn without_run(writer: &str) -> &str {
+    writer
+        .rsplit_once('-')
+        .filter(|(_, run)| is_hex(run, RUN_DIGITS))
+        .map_or(writer, |(job, _)| job)
 }
 
 /// Returns whether a file is a concatenation of others, or the result of a compaction by key.

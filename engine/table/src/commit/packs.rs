@@ -195,7 +195,7 @@ fn cancel_removed(commits: &mut [(u64, Commit)]) {
 }
 
 /// Removes replaced and rolled-back files from the commits of a pack, and drops commits that become
-/// empty, except each author's last.
+/// empty, except each author's last. Only the last commit keeps the description of the contents.
 pub(crate) fn compacted(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
     let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
     let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
@@ -219,6 +219,9 @@ pub(crate) fn compacted(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
             || !commit.emptied.is_empty()
             || commit.change == Change::RollBack
     });
+    for (_, earlier) in kept.iter_mut().skip(1) {
+        earlier.log.contents = None;
+    }
     kept.reverse();
     kept
 }

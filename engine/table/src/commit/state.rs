@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_core::connector::results::Contents;
 use serde::{Deserialize, Serialize};
 
 use super::record::Author;
@@ -73,6 +74,10 @@ pub struct LogState {
     /// The settings of the sink that has committed last. Release 0.1.0 did not record them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writer: Option<WriterSettings>,
+    /// What the files hold. Releases before 0.5.0 neither record nor repeat it, so only the last
+    /// commit counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Contents>,
     /// In a managed relation, the timestamp up to which the files have the timeline's changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flushed_until: Option<u64>,
@@ -84,7 +89,7 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// Includes what another commit says.
+    /// Includes what another commit says, except for the contents.
     pub fn merge(&mut self, other: &Self) {
         self.id = other.id.clone().or(self.id.take());
         self.is_maintained |= other.is_maintained;

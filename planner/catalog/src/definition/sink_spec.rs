@@ -2,14 +2,49 @@
 
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::data_identity;
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::connector::results::Description;
+use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::graph::{ChangelogMode, OverwriteClause, SinkRequest, SinkSpec, SinkTarget};
 
-use super::TableDefinition;
+use rainstorm_core::wording::type_sql;
+
+use super::{Column, TableDefinition};
+
+impl TableDefinition {
+    /// Describes its files, if it is a table of files. The catalog describes a managed relation.
+    #[doc(hidden)]
+    pub fn description(&self) -> Option<Description> {
+        let path = self.options.get("path").filter(|_| self.connector == DEFAULT_CONNECTOR)?;
+        if is_managed_directory(path) {
+            return None;
+        }
+        let described = |column: &Column| {
+            let sql = if column.is_logical() {
+                column.declared.clone()
+            } else {
+                type_sql(&column.data_type)
+            };
+            (column.name.clone(), sql)
+        };
+        let columns = self.physical_columns().map(described).collect();
+        Some(Description::new(columns, &self.partitioned_by, &self.primary_key, &self.options))
+    }
+}
 
 /// Returns the sink of an append-only table.
 pub fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+    described_sink_of(table, overwrite, table.description())
+}
+
+fn described_sink_of(
+    table: &TableDefinition,
+    overwrite: Option<&OverwriteClause>,
+    description: Option<Description>,
+) -> SinkSpec {
     let mut options = table.connector_options();
     SinkRequest::update(&mut options.options, |sink| {
+        sink.description = description;
         sink.data_identity = data_identity(&table.connector, &table.options);
         sink.overwrite = overwrite.cloned().unwrap_or_default();
         if table.implementation().is_some_and(|connector| connector.document_store().is_some()) {
@@ -49,5 +84,5 @@ pub fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause
     if table.has_upserts() {
         lines.primary_key.clone_from(&table.primary_key);
     }
-    sink_of(&lines, overwrite)
+    described_sink_of(&lines, overwrite, table.description())
 }

@@ -29,7 +29,7 @@ use crate::steps::{PipelineStep, Step};
 use crate::syntax::Statement;
 use crate::types::identifier_sql;
 use crate::verify::{Method, RowCheck, Verify};
-use crate::{mirrored, parse, privileges, query};
+use crate::{parse, privileges, query};
 
 /// The options of a sink that a repair must not have: it writes once, and only the difference.
 const NOT_FOR_REPAIRS: [&str; 2] = ["sink.delivery-guarantee", "sink.replace-rows"];
@@ -95,7 +95,7 @@ impl ScriptPlanner<'_> {
             SqlError::at(code, name.span, format!("cannot verify {view}: {cause}"))
         })?;
         // Both sides are computed here, so the database's comparisons do not matter.
-        mirrored::take_warnings();
+        crate::warnings::take();
         let verify = Verify { name: view.table.name.clone(), repairs, deletes_extra_rows, method };
         self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
         Ok(())

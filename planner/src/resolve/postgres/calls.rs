@@ -37,6 +37,9 @@ impl Resolver<'_> {
         if self.is_postgres() && name == "array" && has_query {
             return self.array_of_query(expr, scope);
         }
+        if let Some(kind) = self.sql_json_call(function, &name, scope) {
+            return kind;
+        }
         let is_of_catalog = self.is_catalog_function(&name);
         if is_of_catalog {
             self.prepare_catalog_call(function, &name);

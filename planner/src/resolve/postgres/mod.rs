@@ -15,6 +15,7 @@
 //! - `query` and `select`: the rules for whole clauses
 //! - `catalog`: the functions and types of `pg_catalog`; `enums`: the order of enums
 //! - `from`: functions in FROM; `names`: the names of columns; `jsonb`: comparisons of `jsonb`
+//! - `sql_json`: JSON_VALUE, JSON_QUERY and JSON_EXISTS
 
 mod calls;
 mod casts;
@@ -31,6 +32,7 @@ mod query;
 mod rows;
 mod select;
 mod signatures;
+mod sql_json;
 mod template;
 
 use std::ops::ControlFlow;

@@ -7,13 +7,19 @@ use super::jsonb::{select_keys, to_key};
 use super::signatures::Match;
 use super::template::{literal, operand, string, taken};
 use crate::parse::interval::multiply;
+use crate::parse::json::as_json_test;
 use crate::resolve::Resolver;
 use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
 
 impl Resolver<'_> {
     pub(super) fn binary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let is_json_test = as_json_test(expr).is_some();
         let Expr::BinaryOp { left, op, right } = expr else { return Kind::Other };
+        if is_json_test {
+            self.typed(left, scope);
+            return Kind::Boolean;
+        }
         if is_comparison(op) {
             let is_ordering = !matches!(op, Op::Eq | Op::NotEq);
             return self.comparison(left, right, is_ordering, scope);

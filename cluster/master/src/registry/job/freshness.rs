@@ -57,6 +57,11 @@ impl Job {
         self.status().freshness.is_settled = !is_restless;
     }
 
+    /// Returns the last checkpoint that the sinks have published, or 0.
+    pub fn published_checkpoint(&self) -> u64 {
+        self.status().freshness.checkpoint
+    }
+
     /// Records that the sinks have published a checkpoint.
     pub(crate) fn checkpoint_published(&self, epoch: Epoch) {
         let status = &mut *self.status();

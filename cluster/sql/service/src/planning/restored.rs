@@ -132,7 +132,10 @@ impl ScriptPlanner {
             session.catalog.inherit(&self.catalog.parse(kept.clone()).await?);
         }
         let inferred = InferredTables::from_json(&started.definitions.inferred)?;
-        let inference = self.inference(inferred, started.choices.as_ref());
+        let mut inference = self.inference(inferred, started.choices.as_ref());
+        if !request.variables.contains_key(super::VIEW_VARIABLE) {
+            inference = inference.with_contents();
+        }
         Box::pin(self.plan_in(session, request, &started.settings, inference, !request.detached))
             .await
     }

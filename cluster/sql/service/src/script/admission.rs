@@ -41,37 +41,55 @@ fn check_logs(steps: &[Step], has_session: bool) -> Result<(), Stop> {
     Ok(())
 }
 
+fn plans_of(steps: &[Step]) -> Vec<&JobPlan> {
+    let plans = steps.iter().filter_map(|step| match step {
+        Step::Job(plan) => Some(plan.as_ref()),
+        _ => None,
+    });
+    plans.collect()
+}
+
+/// Refuses the steps that a script cannot run without a session or without its client.
+fn check_steps(steps: &[Step], has_session: bool, is_detached: bool) -> Result<(), Stop> {
+    if !has_session && steps.iter().any(|step| matches!(step, Step::View(_))) {
+        return Err(invalid(
+            "a materialized view belongs to the catalog, and a script changes only its own \
+             definitions: use `rainstorm sql`"
+                .to_owned(),
+        ));
+    }
+    let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(step) if super::pipeline::changes_catalog(step));
+    if !has_session && steps.iter().any(changes_pipeline) {
+        let message = "views and sources belong to the catalog, and a script changes only its own \
+                       definitions: use `rainstorm sql`";
+        return Err(invalid(message.to_owned()));
+    }
+    check_logs(steps, has_session)?;
+    if is_detached && !plans_of(steps).into_iter().any(is_durable) {
+        let reason = if steps.iter().any(|step| matches!(step, Step::Write(_))) {
+            "the script changes rows without a job; use `rainstorm run` or `rainstorm sql`"
+        } else {
+            "the script has no INSERT"
+        };
+        return Err(invalid(format!("nothing to submit: {reason}")));
+    }
+    Ok(())
+}
+
+/// Returns why a script with these steps cannot be submitted, whatever jobs the cluster has.
+#[doc(hidden)]
+pub fn submission_refusal(steps: &[Step]) -> Option<String> {
+    let mut names = plans_of(steps).into_iter().filter_map(|plan| plan.name.as_deref());
+    let checked =
+        check_steps(steps, false, true).and_then(|()| names.try_for_each(job_names::check));
+    Some(checked.err()?.into_failure()?.message)
+}
+
 impl ScriptRun {
     /// Claims the name and finds the checkpoints, or refuses the script.
     pub(crate) async fn admit(&mut self, steps: &[Step]) -> Result<(), Stop> {
-        let plans: Vec<_> = steps
-            .iter()
-            .filter_map(|step| match step {
-                Step::Job(plan) => Some(plan.as_ref()),
-                _ => None,
-            })
-            .collect();
-        if self.session.name.is_empty() && steps.iter().any(|step| matches!(step, Step::View(_))) {
-            return Err(invalid(
-                "a materialized view belongs to the catalog, and a script changes only its own \
-                 definitions: use `rainstorm sql`"
-                    .to_owned(),
-            ));
-        }
-        let changes_pipeline = |step: &Step| matches!(step, Step::Pipeline(it) if super::pipeline::changes_catalog(it));
-        if self.session.name.is_empty() && steps.iter().any(changes_pipeline) {
-            let message = "views and sources belong to the catalog, and a script changes only its own definitions: use `rainstorm sql`";
-            return Err(invalid(message.to_owned()));
-        }
-        check_logs(steps, !self.session.name.is_empty())?;
-        if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
-            let reason = if steps.iter().any(|step| matches!(step, Step::Write(_))) {
-                "the script changes rows without a job; use `rainstorm run` or `rainstorm sql`"
-            } else {
-                "the script has no INSERT"
-            };
-            return Err(invalid(format!("nothing to submit: {reason}")));
-        }
+        check_steps(steps, !self.session.name.is_empty(), self.detached)?;
+        let plans = plans_of(steps);
         if (self.fresh || self.from.is_some()) && self.restore.is_some() {
             return Err(invalid("--restore cannot be combined with --fresh or --from".to_owned()));
         }

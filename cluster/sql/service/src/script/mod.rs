@@ -1,6 +1,7 @@
 //! Runs scripts. A script is planned as a whole and then run step by step.
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
+//! - [`results`]: says where results go, and what their directories already hold
 //! - [`audience`]: keeps the names of hidden objects out of messages
 //! - [`delivery`]: lets a sink deliver its last changes before it is dropped
 //! - [`describe`]: plans a statement without running it
@@ -35,7 +36,7 @@ mod copy;
 pub(crate) mod cursors;
 mod delivery;
 mod describe;
-mod detach;
+pub(crate) mod detach;
 mod differences;
 mod flush;
 mod follow;
@@ -55,6 +56,7 @@ pub(crate) mod purge;
 pub(crate) mod reading;
 mod remove;
 pub(crate) mod repeat;
+pub(crate) mod results;
 pub(crate) mod resume;
 pub(crate) mod sessions;
 pub(crate) mod sources;
@@ -83,6 +85,7 @@ use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
+use rainstorm_core::connector::results::Announcement;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Epoch, JobId};
 use rainstorm_jobs::record::Definitions;
@@ -241,6 +244,7 @@ impl Scripts {
             script.warn_of_old_semantics(events).await?;
         }
         script.warn_of_location(events).await?;
+        script.announcements = script.announce_results(&steps, events).boxed().await?;
         if request.detached {
             let submission = resumed.map_or_else(|| unique_id().to_string(), |it| it.submission);
             script.submission = script.named.then_some(submission);
@@ -334,6 +338,8 @@ pub(crate) struct ScriptRun {
     /// The tables of its CREATE TABLE AS statements, and how many of those have succeeded.
     created: Vec<CreatedTable>,
     confirmed_tables: AtomicUsize,
+    /// Tell readers of its results to wait for them.
+    announcements: Vec<Arc<Announcement>>,
 }
 
 impl ScriptRun {
@@ -385,6 +391,7 @@ impl ScriptRun {
             claim: None,
             created: tables::created_by(&planned.steps),
             confirmed_tables: AtomicUsize::new(0),
+            announcements: Vec::new(),
         })
     }
 

@@ -57,6 +57,13 @@ pub(super) fn columns(texts: &[Text], options: &mut Values) -> Result<Vec<(Strin
     Ok(table.columns.into_iter().map(typed).collect())
 }
 
+/// Returns the first rows of a file, as the options that [`columns`] has detected split them.
+pub(super) fn detected_rows(text: &Text, options: &Values) -> Result<Vec<Row>> {
+    let (style, syntax) = dialect(options)?;
+    let skipped = options.get(SKIP_ROWS).and_then(|lines| lines.parse().ok()).unwrap_or(0);
+    Ok(first_rows(text, skipped, (&style, syntax)))
+}
+
 fn dialect(options: &Values) -> Result<(CsvStyle, CsvSyntax)> {
     let parsed = csv_options(&option::Options::new(options).under("csv."));
     let (style, rules) = parsed.map_err(|error| Error::Invalid(error.message))?;

@@ -29,7 +29,7 @@ impl Row {
 }
 
 /// Returns the kind of a field before the decimal separator is known.
-fn kind_of(field: &str) -> Kind {
+pub(super) fn kind_of(field: &str) -> Kind {
     match field.trim() {
         "" => Kind::Null,
         field => Kind::of_field(field, if field.contains(',') { ',' } else { '.' }),

@@ -4,14 +4,18 @@
 //! definition has the option `inference.strict`, so a value outside the sample that would have given
 //! its column another type makes a malformed row, and an unknown column gets a warning.
 //!
+//! - `described` takes the definition from the commit log of a result, which needs no sample.
 //! - `sample` chooses the files, and reads and decodes their beginnings.
 //! - `csv`, `json` and `footer` (Parquet) derive the columns, and `csv_layout` finds the header.
+//! - `lines` derives those of other text, such as a log.
 //! - `record` keeps the results, so that a job is planned again with the same columns.
 
 mod csv;
 mod csv_layout;
+mod described;
 mod footer;
 mod json;
+mod lines;
 mod record;
 mod sample;
 #[cfg(test)]
@@ -23,16 +27,17 @@ use object_store::ObjectMeta;
 pub use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::{Format, Kind};
+use rainstorm_formats::Kind;
 use rainstorm_macros::boxed;
 use rainstorm_table::options::is_read_once;
 use rainstorm_table::partition;
 use rainstorm_table::specs::STRICT;
 use rainstorm_table::table_root::TableRoot;
 
+pub use self::described::contents;
 pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
-use self::sample::{Sampler, Values, refused};
+use self::sample::{Detected, Sampler, Values, refused};
 
 /// The maximum number of inferred columns.
 const COLUMNS_MAX: usize = 10_000;
@@ -54,7 +59,13 @@ pub async fn infer(storage: &Storage, options: &BTreeMap<String, String>) -> Res
         return Err(refused(path, "it can be read only once; declare the columns in CREATE TABLE"));
     }
     let root = TableRoot::resolve(path, &storage.for_table(options))?;
-    let mut files = root.files().await?;
+    let mut files = match (root.files().await, &root.announcement) {
+        (Err(Error::Invalid(_)), Some(_)) => Vec::new(),
+        (files, _) => files?,
+    };
+    if let Some(table) = described::table(&root, &files, options).await? {
+        return Ok(table);
+    }
     for _ in 1..ATTEMPTS {
         let error = match of_files(&root, &files, options).await {
             Ok(table) => return Ok(table),
@@ -71,12 +82,14 @@ pub async fn infer(storage: &Storage, options: &BTreeMap<String, String>) -> Res
 async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Result<InferredTable> {
     let mut sampler = Sampler::new(root, files, given)?;
     let mut columns = match sampler.format().await? {
-        Format::Parquet => {
+        Detected::Parquet => {
             let files = sampler.files().to_vec();
             footer::columns(root, &files, &mut sampler.options).await?
         }
-        Format::Json => json::columns(&sampler.texts().await?),
-        Format::Csv => csv::columns(&sampler.texts().await?, &mut sampler.options)?,
+        Detected::Json => json::columns(&sampler.texts().await?),
+        Detected::Csv => csv::columns(&sampler.texts().await?, &mut sampler.options)?,
+        Detected::Raw => lines::columns(&sampler.texts().await?, &sampler.options)?,
+        Detected::Text => lines::table_or_lines(&sampler.texts().await?, &mut sampler.options)?,
     };
     let problem = if columns.is_empty() {
         Some("no column was found in the sample".to_owned())

@@ -6,8 +6,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectMeta, ObjectStoreExt};
 use rainstorm_core::option::Options;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::{Compression, Decompressor, Encoding, Format};
+use rainstorm_formats::{Compression, Decompressor, Encoding};
 use rainstorm_table::options::sample_bytes;
+use rainstorm_table::specs::PATTERN;
 use rainstorm_table::table_root::TableRoot;
 
 /// The options of a table.
@@ -21,6 +22,16 @@ const FILES_MIN: usize = 16;
 const READS_MAX: usize = 16;
 /// The size of the content from which the format is detected.
 const HEAD_BYTES: usize = 256 << 10;
+
+/// The format of a table's files.
+pub(super) enum Detected {
+    Csv,
+    Json,
+    Parquet,
+    Raw,
+    /// Either CSV or raw, which only the rows tell.
+    Text,
+}
 
 /// The beginning of a text file.
 pub(super) struct Text {
@@ -74,21 +85,32 @@ impl<'a> Sampler<'a> {
     }
 
     /// Returns the format that the options, the extensions or else the content tell.
-    pub(super) async fn format(&mut self) -> Result<Format> {
+    pub(super) async fn format(&mut self) -> Result<Detected> {
+        let has_option = |prefix: &str| self.options.keys().any(|key| key.starts_with(prefix));
         let name = match (self.options.get("format"), self.named_format()) {
             (Some(given), _) => given.clone(),
+            _ if has_option("raw.") || self.options.contains_key(PATTERN.key) => "raw".to_owned(),
             (None, named) => match named? {
                 Some(name) => name.to_owned(),
-                None => format_of(&self.head(&self.chosen[0], HEAD_BYTES).await?)?.to_owned(),
+                None => match format_of(&self.head(&self.chosen[0], HEAD_BYTES).await?)? {
+                    Some(name) => name.to_owned(),
+                    None if has_option("csv.") => "csv".to_owned(),
+                    None => return Ok(Detected::Text),
+                },
             },
         };
-        let native = [Format::Csv, Format::Json, Format::Parquet];
-        let Some(format) = native.into_iter().find(|format| format.name() == name) else {
-            let reason = format!(
-                "its format is '{name}', but only csv, json and parquet are inferred; declare the \
-                 columns in CREATE TABLE"
-            );
-            return Err(refused(self.root.url(), &reason));
+        let format = match name.as_str() {
+            "csv" => Detected::Csv,
+            "json" => Detected::Json,
+            "parquet" => Detected::Parquet,
+            "raw" => Detected::Raw,
+            _ => {
+                let reason = format!(
+                    "its format is '{name}', but only csv, json, parquet and raw are inferred; \
+                     declare the columns in CREATE TABLE"
+                );
+                return Err(refused(self.root.url(), &reason));
+            }
         };
         self.options.insert("format".to_owned(), name);
         Ok(format)
@@ -178,16 +200,16 @@ fn format_named(file: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the format that the beginning of a file suggests.
-fn format_of(head: &Head) -> Result<&'static str> {
+/// Returns the format that the beginning of a file suggests, or `None` for text other than JSON.
+fn format_of(head: &Head) -> Result<Option<&'static str>> {
     let is_text = !head.content.contains(&0) || !Encoding::detect(&head.content).is_utf_8();
     let marks = head.content.iter().filter(|it| it.is_ascii_graphic()).take(2);
     match (&head.content[..], &marks.copied().collect::<Vec<_>>()[..]) {
-        ([b'P', b'A', b'R', b'1', ..], _) if !is_text => Ok("parquet"),
-        ([b'O', b'b', b'j', 1, ..], _) => Ok("avro"),
+        ([b'P', b'A', b'R', b'1', ..], _) if !is_text => Ok(Some("parquet")),
+        ([b'O', b'b', b'j', 1, ..], _) => Ok(Some("avro")),
         _ if !is_text => Err(refused(&head.name, "it is not CSV, JSON or Parquet")),
-        (_, [b'{', b'"' | b'}'] | [b'[', b'{' | b']']) => Ok("json"),
-        _ => Ok("csv"),
+        (_, [b'{', b'"' | b'}'] | [b'[', b'{' | b']']) => Ok(Some("json")),
+        _ => Ok(None),
     }
 }
 

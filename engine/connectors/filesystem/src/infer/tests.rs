@@ -99,3 +99,50 @@ async fn other_spellings_of_a_name_are_one_column() {
     let columns = described(&[("a.csv", one), ("b.csv", other)]).await;
     assert_eq!(columns, "order_id BIGINT, v STRING, header=true");
 }
+
+#[tokio::test]
+async fn text_that_is_no_table_is_read_as_lines() {
+    let logs: [(&str, &[u8]); 7] = [
+        (
+            "door.log",
+            b"Mar  2 09:00:01 gate door[7]: opened\nMar  2 09:00:05 gate door[7]: closed\n",
+        ),
+        ("messages", b"Mar  2 09:00:01 gate: opened, twice\nMar  2 09:00:05 gate: closed, once\n"),
+        ("app.txt", b"2015-10-18 18:01:47,978 INFO up\n2015-10-18 18:01:48,963 WARN down\n"),
+        (
+            "app.log.1",
+            b"2016-09-28 04:30:30, Info CBS Loaded\n2016-09-28 04:30:31, Info CSI Done\n",
+        ),
+        (
+            "health.log",
+            b"20171223-22:15:29:606|Step|3|on step 1\n20171223-22:15:29:615|Step|3|on x\n",
+        ),
+        ("notes.txt", b"first line\nsecond, and more\nthird; then, another\n"),
+        ("words", b"tea\ncups\n"),
+    ];
+    for log in logs {
+        assert_eq!(described(&[log]).await, "line STRING", "{}", log.0);
+    }
+}
+
+#[tokio::test]
+async fn a_table_stays_one_whatever_its_name() {
+    let tables: [(&str, &[u8], &str); 5] = [
+        ("a.txt", b"first name,n\nann,1\nbob\n", "first name STRING, n BIGINT, header=true"),
+        (
+            "a.log",
+            b"level,message\nINFO,all is well\n",
+            "level STRING, message STRING, header=true",
+        ),
+        (
+            "a.log",
+            b"2024-01-01 10:00:00,250\n",
+            "column0 TIMESTAMP(6), column1 BIGINT, header=false",
+        ),
+        ("a", b"n\n1\n", "n BIGINT, header=true"),
+        ("a.csv", b"tea\ncups\n", "tea STRING, header=true"),
+    ];
+    for (name, content, expected) in tables {
+        assert_eq!(described(&[(name, content)]).await, expected);
+    }
+}

@@ -10,10 +10,11 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use rainstorm_core::connector::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use rainstorm_core::connector::options::has_order_columns;
+use rainstorm_core::connector::results::Description;
 use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot,
 };
-use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::graph::{SinkRequest, SinkSpec, SinkTarget};
 use rainstorm_core::{Error, Generation, JobId, OperatorId, Result};
 use rainstorm_formats::{Format, check_type};
 use rainstorm_macros::boxed;
@@ -48,6 +49,7 @@ pub struct FilesystemSink {
     has_upserts: bool,
     /// What each commit records about this definition of the table.
     settings: WriterSettings,
+    description: Option<Description>,
     /// Set for INSERT OVERWRITE, whose output appears and replaces other files when the job ends.
     overwrite: Option<Overwrite>,
     context: ConnectorContext,
@@ -70,6 +72,7 @@ impl FilesystemSink {
             overwrite.then(|| Overwrite::new(&spec.table, &spec.schema, partition_by, options));
         let context = &context.for_table(options);
         let has_upserts = has_order_columns(options);
+        let description = SinkRequest::of(options).description;
         let options = Options::parse(options)?;
         if options.is_input() {
             return Err(Error::Invalid(
@@ -105,6 +108,7 @@ impl FilesystemSink {
         Ok(Self {
             id: spec.id,
             settings: writer_settings(spec, &options),
+            description,
             options,
             schema: SchemaRef::clone(&spec.schema),
             partition_by: partition_by.clone(),
@@ -210,6 +214,7 @@ impl FilesystemSink {
             sink: self.id,
             format: self.options.format,
             settings: &self.settings,
+            description: self.description.as_ref(),
             partitions: self.options.commit.as_ref(),
             now_ms: self.context.clock.now_ms(),
         }

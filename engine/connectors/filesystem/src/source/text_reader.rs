@@ -283,7 +283,10 @@ impl TextFile<'_> {
         // Lines of bytes, or in a charset of their own, are read as they are.
         let is_binary = format.name() == "raw"
             && (spec.options.of_table().contains_key("raw.charset")
-                || !spec.columns.fields().iter().all(|field| field.data_type().is_string()));
+                || (!["pattern", "raw.pattern"]
+                    .iter()
+                    .any(|key| spec.options.of_table().contains_key(*key))
+                    && !spec.columns.fields().iter().all(|field| field.data_type().is_string())));
         let mut layout = MessageLayout::new(format, spec);
         let is_text = layout.has_lines() && !is_binary;
         let provenance = if is_text { self.provenance().await? } else { Provenance::Sink };

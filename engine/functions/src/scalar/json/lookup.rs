@@ -8,8 +8,8 @@ use datafusion::common::{exec_datafusion_err, exec_err, plan_err};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
 use rainstorm_core::json::finder::Child;
-use rainstorm_core::json::path::{Path, PathError};
-use rainstorm_core::json::scan::{Kind, validated};
+use rainstorm_core::json::path::{Path, PathError, STANDARD};
+use rainstorm_core::json::scan::{Kind, elements, validated};
 use rainstorm_core::json::select::{MATCHES_BYTES_MAX, Selector, element, member};
 use rainstorm_core::wording::shortened;
 
@@ -57,17 +57,41 @@ impl Absence {
     }
 }
 
-/// Calls `visit` for each row with the value of the path, which is never `null`, and with whether
-/// the path is lax. The value is `None` if an argument is NULL.
+/// The rules that apply to the value of a path.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Mode {
+    pub(super) is_lax: bool,
+    /// Whether they are those of the SQL standard, in which `null` is a value like any other.
+    pub(super) is_standard: bool,
+    /// Whether the value is an array of the path's matches.
+    pub(super) has_matches: bool,
+}
+
+impl Mode {
+    fn of(path: &Path) -> Self {
+        Self {
+            is_lax: path.is_lax,
+            is_standard: path.is_standard,
+            has_matches: !path.is_definite(),
+        }
+    }
+}
+
+/// Calls `visit` for each row with the value of the path, which is `null` only in the standard's mode.
+/// The value is `None` if an argument is NULL.
 pub(super) fn for_each_value(
     args: &ScalarFunctionArgs,
-    mut visit: impl FnMut(usize, Option<Result<&str, Absence>>, bool) -> Result<()>,
+    mut visit: impl FnMut(usize, Option<Result<&str, Absence>>, Mode) -> Result<()>,
 ) -> Result<()> {
     let documents = Strings::new(args, 0)?;
-    for_each_found(args, Locator::of_path, |row, found, is_lax| {
+    for_each_found(args, Locator::of_path, |row, found, mut mode| {
+        if mode.is_standard {
+            let value = standard_value(found, &mut mode);
+            return visit(row, value, mode);
+        }
         // In Flink, the document `null` is an error in lax mode too.
         let is_null = || documents.get(row).is_some_and(|text| text.trim_ascii() == "null");
-        let absent = |reason| Some(Err(Absence::by_mode(is_lax && !is_null(), reason)));
+        let absent = |reason| Some(Err(Absence::by_mode(mode.is_lax && !is_null(), reason)));
         let value = match found {
             Found::NoInput => None,
             Found::InvalidDocument => absent("is not valid JSON"),
@@ -75,7 +99,26 @@ pub(super) fn for_each_value(
             Found::Value(value) if Kind::of(value) == Kind::Null => absent("has null at the path"),
             Found::Value(value) => Some(Ok(value)),
         };
-        visit(row, value, is_lax)
+        visit(row, value, mode)
+    })
+}
+
+/// Returns the value by the rules of the standard, in which a single match stands for itself.
+fn standard_value<'a>(found: Found<'a>, mode: &mut Mode) -> Option<Result<&'a str, Absence>> {
+    Some(match found {
+        Found::NoInput => return None,
+        Found::InvalidDocument => Err(Absence::Error("is not valid JSON")),
+        Found::Missing => Err(Absence::by_mode(mode.is_lax, "has no value at the path")),
+        Found::Value(matches) if mode.has_matches && Kind::of(matches) == Kind::Array => {
+            let mut each = elements(matches);
+            let first = each.next();
+            mode.has_matches = each.next().is_some();
+            if mode.has_matches { Ok(matches) } else { first.ok_or(Absence::Empty) }
+        }
+        Found::Value(value) => {
+            mode.has_matches = false;
+            Ok(value)
+        }
     })
 }
 
@@ -129,12 +172,12 @@ fn is_path(text: &str) -> bool {
     text.strip_prefix('$').is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// Calls `visit` for each row with what is found, and with whether the path is lax. `locate`
+/// Calls `visit` for each row with what is found, and with the mode of the path. `locate`
 /// interprets the second argument, unless that is an integer.
 pub(super) fn for_each_found<'a>(
     args: &'a ScalarFunctionArgs,
     locate: fn(&'a str) -> Result<Locator<'a>>,
-    mut visit: impl FnMut(usize, Found<'_>, bool) -> Result<()>,
+    mut visit: impl FnMut(usize, Found<'_>, Mode) -> Result<()>,
 ) -> Result<()> {
     let is_index = args.args[1].data_type() == DataType::Int64;
     let locator = |row| {
@@ -143,17 +186,18 @@ pub(super) fn for_each_found<'a>(
         }
         Strings::new(args, 1)?.get(row).map(locate).transpose()
     };
-    let mut visit = |row, found: Found<'_>, is_lax| match found {
+    let mut visit = |row, found: Found<'_>, mode| match found {
         Found::Value(value) if value.len() > MATCHES_BYTES_MAX => {
             exec_err!("the result of a JSON path exceeds the limit of {MATCHES_BYTES_MAX} bytes")
         }
-        _ => visit(row, found, is_lax),
+        _ => visit(row, found, mode),
     };
     let (documents, mut selector) = (Strings::new(args, 0)?, Selector::default());
     if let [ColumnarValue::Array(column), ColumnarValue::Scalar(_), ..] = args.args.as_slice()
         && let Some(path) = locator(0)?.map(Locator::into_path)
     {
         let positions = Positions::of(column, &path.place);
+        let mode = Mode::of(&path);
         return (0..args.number_rows).try_for_each(|row| {
             let found = match (documents.get(row), positions.get(row)) {
                 (None, _) => Found::NoInput,
@@ -163,15 +207,16 @@ pub(super) fn for_each_found<'a>(
                     selector.select(&path, at_place).map_or(Found::Missing, Found::Value)
                 }
             };
-            visit(row, found, path.is_lax)
+            visit(row, found, mode)
         });
     }
     (0..args.number_rows).try_for_each(|row| match (documents.get(row), locator(row)?) {
         (Some(document), Some(locator)) => {
-            let is_lax = matches!(&locator, Locator::Path(path) if path.is_lax);
-            visit(row, locator.find(document, &mut selector), is_lax)
+            let mode =
+                if let Locator::Path(path) = &locator { Mode::of(path) } else { Mode::default() };
+            visit(row, locator.find(document, &mut selector), mode)
         }
-        _ => visit(row, Found::NoInput, false),
+        _ => visit(row, Found::NoInput, Mode::default()),
     })
 }
 
@@ -186,7 +231,7 @@ pub(super) fn check_key_or_path(text: &str, fields: &[FieldRef]) -> Result<()> {
 }
 
 fn invalid(path: &str, error: PathError) -> String {
-    let path = shortened(path);
+    let path = shortened(path.trim_start_matches(STANDARD));
     match error {
         PathError::Malformed(expected) => {
             format!("invalid JSON path '{path}': expected {expected}")

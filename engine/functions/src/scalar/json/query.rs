@@ -66,12 +66,19 @@ fn for_each_result(
     let (wraps, wraps_arrays) = (wrapper != "WITHOUT", wrapper == "WITH UNCONDITIONAL");
     let (on_empty, on_error) = (clause(args, 3, "NULL")?, clause(args, 4, "NULL")?);
     let (mut normalizer, mut text) = (Normalizer::default(), String::new());
-    for_each_value(args, |row, value, is_lax| {
+    for_each_value(args, |row, value, mode| {
         let mut write = |value: &str| {
             let kind = Kind::of(value);
-            let is_wrapped = if kind == Kind::Array { wraps_arrays } else { wraps };
-            if !is_wrapped && kind.is_scalar() {
-                return Err(Absence::by_mode(is_lax, "has a scalar at the path"));
+            let is_wrapped = match kind {
+                _ if mode.is_standard => wraps_arrays && !mode.has_matches,
+                Kind::Array => wraps_arrays,
+                _ => wraps,
+            };
+            if mode.is_standard && mode.has_matches && !wraps && !needs_array {
+                return Err(Absence::Error("has several values at the path"));
+            }
+            if !is_wrapped && kind.is_scalar() && !mode.is_standard {
+                return Err(Absence::by_mode(mode.is_lax, "has a scalar at the path"));
             }
             if !is_wrapped && needs_array && kind != Kind::Array {
                 return Err(Absence::Error("has an object at the path"));

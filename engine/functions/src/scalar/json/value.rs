@@ -51,7 +51,9 @@ fn json_value(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let fails_on_error = clause(args, ON_ERROR, "NULL")? == "ERROR";
     let (mut is_empty, mut is_error) = (vec![false; rows], vec![false; rows]);
     let (mut texts, mut buffer) = (StringViewBuilder::with_capacity(rows), String::new());
-    for_each_value(args, |row, value, is_lax| {
+    for_each_value(args, |row, value, mode| {
+        let value = value.filter(|value| !matches!(value, Ok("null")));
+        let is_lax = mode.is_lax && !mode.is_standard;
         let text = value.map(|value| scalar_text(value?, is_lax, wanted, &mut buffer));
         match text {
             Some(Err(it @ Absence::Empty)) if fails_on_empty => return Err(it.failure(args, row)),

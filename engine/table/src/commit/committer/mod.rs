@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use rainstorm_core::connector::results::{Contents, Description};
 use rainstorm_core::connector::{CommitId, Committable};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Generation, OperatorId, Result};
@@ -34,6 +35,8 @@ pub struct Committer<'a> {
     pub sink: OperatorId,
     pub format: FileFormat,
     pub settings: &'a WriterSettings,
+    /// What the log records about the files. The catalog describes those of a managed relation.
+    pub description: Option<&'a Description>,
     /// The partition commit policy, if any.
     pub partitions: Option<&'a PartitionCommit>,
     /// The current wall-clock time.
@@ -86,7 +89,9 @@ impl Committer<'_> {
         let mut published = None;
         if !known.end.contains(&author) && (id.last || !staged.is_empty()) {
             if known.end.is_empty() {
-                known.end.publish(self.root, &first_commit(self.root, self.now_ms).await?).await?;
+                let mut first = first_commit(self.root, self.now_ms).await?;
+                first.log.contents = self.contents(&author);
+                known.end.publish(self.root, &first).await?;
             }
             if !staged.is_empty() {
                 let commit = self.put_in_place(author, Change::Append, staged, time).await?;
@@ -104,6 +109,10 @@ impl Committer<'_> {
             self.clean_up(id).await?;
         }
         Ok(known)
+    }
+
+    fn contents(&self, author: &Author) -> Option<Contents> {
+        Some(Contents::new(&author.job, self.description?.clone()))
     }
 
     /// Reads the commit log before the first commit of a run.
@@ -169,7 +178,9 @@ impl Committer<'_> {
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
         let times = follows_time.then_some(CommitTimes { published_ms: self.now_ms, reached_ms });
+        let contents = self.contents(&author);
         let mut commit = Commit { times, ..Commit::new(Some(author), change, files, self.now_ms) };
+        commit.log.contents = contents;
         commit.log.writer = Some(self.settings.clone());
         Ok(commit)
     }

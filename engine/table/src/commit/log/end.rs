@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 
 use rainstorm_core::Result;
+use rainstorm_core::connector::results::{Contents, OtherFiles};
 use rainstorm_macros::boxed;
 
 use super::{CommitLog, Since};
 use crate::commit::log_files::{create, exists, read, was_packed};
 use crate::commit::packs::CommitRange;
-use crate::commit::record::{Author, Change, Commit};
+use crate::commit::record::{Author, Change, Commit, Reason};
 use crate::commit::state::LogState;
 use crate::table_root::TableRoot;
 
@@ -22,6 +23,8 @@ pub struct LogEnd {
     /// The authors of all rollbacks.
     pub(super) roll_backs: Vec<Author>,
     pub state: LogState,
+    /// Whether a commit has added files since the table was last emptied as a whole.
+    has_files: bool,
 }
 
 /// The commit progress of one sink of a job.
@@ -48,7 +51,7 @@ impl LogEnd {
     }
 
     /// Returns the jobs that have committed, once for each sink and in any order.
-    pub(crate) fn jobs(&self) -> impl Iterator<Item = &str> {
+    pub fn jobs(&self) -> impl Iterator<Item = &str> {
         self.sinks.keys().map(|(job, _)| job.as_str())
     }
 
@@ -113,7 +116,31 @@ impl LogEnd {
             commit.log.last_foreign = Some(self.next);
         }
         commit.log.merge(&self.state);
+        commit.log.contents = self.contents_after(&commit);
         commit
+    }
+
+    /// Returns what the table holds after a commit, which may describe its own files.
+    fn contents_after(&self, commit: &Commit) -> Option<Contents> {
+        let keeps_files = self.has_files && !empties_table(commit);
+        let earlier = self.state.contents.as_ref();
+        let own = commit.log.contents.as_ref();
+        let mut contents = match (own, earlier) {
+            (Some(own), _) => own.clone(),
+            (None, Some(earlier)) if keeps_files => earlier.clone(),
+            (None, Some(earlier)) => Contents::new(&earlier.job, earlier.description.clone()),
+            (None, None) => return None,
+        };
+        if let Some(earlier) = earlier.filter(|_| keeps_files && own.is_some()) {
+            contents.add_earlier(earlier);
+        }
+        let is_rewrite = matches!(commit.change, Change::Compact | Change::RollBack);
+        let is_described = own.is_some() && commit.author.is_some();
+        let adds_undescribed = !commit.files.is_empty() && !is_rewrite && !is_described;
+        if adds_undescribed || (keeps_files && earlier.is_none()) {
+            contents.other_files.get_or_insert(OtherFiles::Undescribed);
+        }
+        Some(contents)
     }
 
     /// Returns whether the last known commit still exists. The table may have been deleted.
@@ -139,6 +166,10 @@ impl LogEnd {
     }
 
     pub fn note(&mut self, number: u64, commit: &Commit) {
+        if number + 1 >= self.next {
+            self.state.contents.clone_from(&commit.log.contents);
+        }
+        self.has_files = (self.has_files && !empties_table(commit)) || !commit.files.is_empty();
         self.next = self.next.max(number + 1);
         self.state.merge(&commit.log);
         let Some(author) = &commit.author else { return };
@@ -195,4 +226,9 @@ impl LogEnd {
         }
         Ok(())
     }
+}
+
+/// Returns whether a commit removes all earlier files.
+fn empties_table(commit: &Commit) -> bool {
+    commit.change == Change::Overwrite || commit.reason == Some(Reason::Truncate)
 }

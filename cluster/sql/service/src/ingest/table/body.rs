@@ -27,7 +27,7 @@ pub(super) async fn read(
 ) -> Result<Body, BodyError> {
     let is_csv = format == Some(BodyFormat::Csv);
     let mut columns = posted_columns(&table);
-    let mut options = BTreeMap::from([("csv.keep-separator-rows".to_owned(), "true".to_owned())]);
+    let mut options = BTreeMap::new();
     if is_csv && let Some(header) = Header::find(&bytes, &columns) {
         header.check(&columns)?;
         options.insert("csv.field-delimiter".to_owned(), char::from(header.delimiter).into());
@@ -99,7 +99,8 @@ impl Header {
 
 /// Replaces the file reader's advice to set an option with a description of the accepted input.
 fn without_options(message: &str) -> String {
-    const ADVICE: [(&str, &str); 5] = [
+    const ADVICE: [(&str, &str); 6] = [
+        ("'csv.keep-separator-rows'", "send a row of only NULLs as JSON"),
         ("'csv.null-literal'", "write NULL as an empty field"),
         ("'csv.decimal-separator'", "write numbers as 1234 or 1234.5"),
         ("'csv.", "begin with a header that names the columns"),
