@@ -85,6 +85,12 @@ impl From<FsError> for CliError {
     }
 }
 
+impl From<rainstorm_core::Error> for CliError {
+    fn from(error: rainstorm_core::Error) -> Self {
+        Self::from_error(&error)
+    }
+}
+
 impl From<IdentityError> for CliError {
     fn from(error: IdentityError) -> Self {
         Self::from_error(&error)

@@ -14,7 +14,7 @@ use rainstorm_proto::client::{
     Progress, RowsStarted,
 };
 use rainstorm_proto::session::{RunEvent, RunRequest};
-use rainstorm_sql_service::dropped_row_notes;
+use rainstorm_sql_service::{NOTE, WAIT, dropped_row_notes};
 use tonic::{Code, Status};
 
 use super::batches::{read_ipc, split_weights};
@@ -42,6 +42,8 @@ pub(crate) enum Outcome {
     Cancelled,
     /// The reader closed standard output.
     OutputClosed,
+    /// The master was lost while the client waited for a submitted script, which continues.
+    Lost,
 }
 
 /// Displays the results, progress and messages of one request, and tracks its jobs.
@@ -59,6 +61,8 @@ pub(crate) struct ResultView {
     writer: Option<RowWriter>,
     /// The jobs that were started, in order.
     jobs: Vec<String>,
+    /// Those among them that are unbounded.
+    unbounded: Vec<String>,
     /// The latest progress report of each job.
     reports: Vec<Progress>,
     /// The started jobs that can resume from a checkpoint.
@@ -89,6 +93,7 @@ impl ResultView {
             progress: ProgressLine::new(),
             writer: None,
             jobs: Vec::new(),
+            unbounded: Vec::new(),
             reports: Vec::new(),
             restorable: Vec::new(),
             resume_command: None,
@@ -160,6 +165,10 @@ impl ResultView {
         &self.jobs
     }
 
+    pub(crate) fn is_bounded(&self, job: &String) -> bool {
+        !self.unbounded.contains(job)
+    }
+
     /// Returns the latest progress report of each job that has sent one.
     pub(crate) fn reports(&self) -> &[Progress] {
         &self.reports
@@ -171,7 +180,7 @@ impl Outcome {
     pub(crate) fn into_result(self) -> Result<(), CliError> {
         match self {
             Self::Finished => Ok(()),
-            Self::Failed => Err(CliError::Reported),
+            Self::Failed | Self::Lost => Err(CliError::Reported),
             Self::Cancelled => Err(CliError::Interrupted),
             Self::OutputClosed => Err(CliError::OutputClosed),
         }
@@ -186,6 +195,7 @@ pub(crate) async fn execute(
     interrupt: &Interrupt,
 ) -> Outcome {
     let text = request.text.clone();
+    let waits = request.detached && request.variables.contains_key(WAIT);
     let mut operation = interrupt.begin();
     let grace = interrupt.delay_exit();
     let work = async {
@@ -207,6 +217,8 @@ pub(crate) async fn execute(
     view.writer = None;
     view.out.abandon();
     match outcome {
+        Ok(Outcome::Cancelled) if waits => Outcome::Cancelled,
+        Err(_) if waits && view.jobs.len() > 1 => Outcome::Lost,
         Ok(Outcome::Cancelled) => {
             write_stderr("cancelling\n");
             tokio::select! {
@@ -331,10 +343,12 @@ impl ResultView {
                         kept_epoch: started.kept_epoch,
                     });
                 }
+                self.unbounded.retain(|job| *job != started.job_id);
+                self.unbounded.extend((!started.bounded).then(|| started.job_id.clone()));
                 self.jobs.push(started.job_id);
             }
             Event::Message(message) => {
-                if self.verbose {
+                if self.verbose || message.starts_with(NOTE) {
                     self.note(&message);
                 }
             }

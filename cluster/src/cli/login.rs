@@ -22,7 +22,7 @@ const PASSWORD_VARIABLE: &str = "RAINSTORM_PASSWORD";
 pub(crate) type ClientConnection = InterceptedService<Connection, Credentials>;
 
 /// The value of the header `authorization`.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct Credentials(Option<AsciiMetadataValue>);
 
 impl Interceptor for Credentials {

@@ -32,6 +32,7 @@ mod logging;
 mod login;
 mod output;
 mod progress;
+mod query;
 mod repl;
 mod request;
 mod session;

@@ -29,6 +29,7 @@ mod postgres;
 mod prompt;
 mod recovery;
 mod restarts;
+mod results;
 mod ring;
 mod ring_faults;
 mod script_catalog;

@@ -9,7 +9,7 @@ use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 use rainstorm_core::Error;
 use rainstorm_core::wording::type_sql;
-use rainstorm_formats::{CsvStyle, json_text, write_csv};
+use rainstorm_formats::{CsvStyle, json_text, without_views, write_csv};
 use rainstorm_functions::intervals_in_days;
 use rainstorm_sql_service::service::rows::Columns;
 use serde_json::{Value, json};
@@ -95,10 +95,18 @@ impl ArrowStream {
         Ok(Self { writer: StreamWriter::try_new(Vec::new(), &schema)?, schema })
     }
 
+    /// Like [`new`](Self::new), with strings that every version of pandas and pyarrow can use.
+    pub(super) fn without_views(columns: &Schema) -> Result<Self> {
+        Self::new(&Schema::new(columns.fields().iter().map(without_views).collect::<Vec<_>>()))
+    }
+
     /// Returns the next part, or the last if there are no more rows.
     pub(super) fn part(&mut self, rows: Option<&RecordBatch>) -> Result<Vec<u8>> {
-        match rows.map(|rows| rows.columns().to_vec()) {
-            Some(columns) => {
+        match rows {
+            Some(rows) => {
+                let columns = rows.columns().iter().zip(self.schema.fields());
+                let columns = columns.map(|(column, field)| cast(column, field.data_type()));
+                let columns = columns.collect::<Result<_, _>>()?;
                 self.writer.write(&RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
             }
             None => self.writer.finish(),

@@ -3,6 +3,7 @@
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderName;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -37,6 +38,8 @@ pub(super) struct Listing {
 #[serde(deny_unknown_fields)]
 pub(super) struct Download {
     path: String,
+    #[serde(default)]
+    offset: u64,
     limit: Option<std::num::NonZeroU64>,
     #[serde(default)]
     escape_formulas: bool,
@@ -71,17 +74,18 @@ pub(super) async fn list(
             "is_system": is_system_path(path),
             "size": file.map(|it| it.size),
             "modified_ms": file.map(|it| it.last_modified.timestamp_millis()),
+            "etag": file.and_then(|file| file.e_tag.as_ref()),
         })
     });
     let entries: Value = entries.collect();
     Ok(Json(json!({ "entries": entries, "has_more": all.len() > ENTRIES_MAX })))
 }
 
-/// Sends a file, or its beginning, as an attachment. A browser never shows it as a page.
+/// Sends a file, or a part of it, as an attachment. A browser never shows it as a page.
 pub(super) async fn content(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
-    Query(Download { path, limit, escape_formulas }): Query<Download>,
+    Query(Download { path, offset, limit, escape_formulas }): Query<Download>,
 ) -> Result<Response> {
     principal.require(Role::Admin)?;
     let path = parse(&path)?;
@@ -91,15 +95,28 @@ pub(super) async fn content(
         return Err(ApiError::new(Code::PermissionDenied, message));
     }
     let open = async {
-        let size = api.files.head(&path).await?.size;
-        let range = limit.map(|it| 0..it.get()).filter(|range| range.end < size);
-        api.files.get_opts(&path, GetOptions::new().with_range(range)).await
+        let size = api.files.head(&path).await.map_err(|error| failed(&path, error))?.size;
+        if offset >= size.max(1) {
+            return Err(ApiError::invalid(format!(
+                "the offset is beyond the {size} bytes of /{path}"
+            )));
+        }
+        let end = limit.map_or(size, |limit| offset.saturating_add(limit.get()).min(size));
+        let range = Some(offset..end).filter(|range| *range != (0..size));
+        let file = api.files.get_opts(&path, GetOptions::new().with_range(range)).await;
+        file.map_err(|error| failed(&path, error))
     };
-    let file = api.within(TIMEOUT, async { open.await.map_err(|it| failed(&path, it)) }).await?;
+    let file = api.within(TIMEOUT, open).await?;
     let name = utf8_percent_encode(path.filename().unwrap_or_default(), NON_ALPHANUMERIC);
     let headers = [
         (CONTENT_TYPE, "application/octet-stream".to_owned()),
         (CONTENT_DISPOSITION, format!("attachment; filename*=UTF-8''{name}")),
+        (HeaderName::from_static("rainstorm-size"), file.meta.size.to_string()),
+        (
+            HeaderName::from_static("rainstorm-modified-ms"),
+            file.meta.last_modified.timestamp_millis().to_string(),
+        ),
+        (HeaderName::from_static("rainstorm-etag"), file.meta.e_tag.clone().unwrap_or_default()),
     ];
     let length = [(CONTENT_LENGTH, (file.range.end - file.range.start).to_string())];
     let mut chunks = file.into_stream();

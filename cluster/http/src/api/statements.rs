@@ -45,6 +45,8 @@ const WARNINGS_MAX: usize = 8;
 const WARNING_CHARACTERS_MAX: usize = 400;
 /// The header that has the timestamp of a request's writes.
 const TIMESTAMP_HEADER: &str = "rainstorm-timestamp";
+/// The media type of events among which are parts of an Arrow stream.
+const ARROW_EVENTS: &str = "application/vnd.rainstorm.arrow-events";
 const CSV: &str = "text/csv";
 const ARROW: &str = "application/vnd.apache.arrow.stream";
 
@@ -94,6 +96,11 @@ pub(super) struct RunOptions {
     timeout_ms: Option<u64>,
     #[serde(default)]
     escape_formulas: bool,
+}
+
+#[derive(Deserialize)]
+pub(super) struct FollowOptions {
+    format: Option<String>,
 }
 
 /// The last statement of a request, while it runs.
@@ -314,25 +321,27 @@ async fn write_json(
 pub(super) async fn follow(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
+    Query(FollowOptions { format }): Query<FollowOptions>,
     headers: HeaderMap,
     mut request: Statements,
 ) -> Result<Response> {
     // A malformed request is refused by its status, not by an event.
     values_of(&request.parameters)?;
     resume(&headers, &mut request.settings)?;
+    let is_arrow = format.is_some_and(|format| format == "arrow");
     let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
     let session = api.session(&principal);
     rainstorm_base::spawn(async move {
         let answer = async {
-            let last = match Box::pin(send_answer(session, request, &events)).await {
+            let last = match Box::pin(send_answer(session, request, is_arrow, &events)).await {
                 Ok(None) => event("end", "{}"),
                 Ok(Some(timestamp)) => event("end", &json!({ "timestamp": timestamp }).to_string()),
                 Err(error) => event("error", &error.to_json()),
             };
-            drop(events.send(last).await);
+            drop(events.send(last.into_bytes()).await);
         };
         let heartbeat = async {
-            while events.send(":\n\n".to_owned()).await.is_ok() {
+            while events.send(b":\n\n".to_vec()).await.is_ok() {
                 api.clock.sleep(HEARTBEAT_INTERVAL).await;
             }
         };
@@ -344,7 +353,8 @@ pub(super) async fn follow(
     });
     let body = Body::from_stream(ReceiverStream::new(receiver).map(Ok::<_, Infallible>));
     // The second header keeps nginx from buffering.
-    let headers = [("content-type", "text/event-stream"), ("x-accel-buffering", "no")];
+    let media_type = if is_arrow { ARROW_EVENTS } else { "text/event-stream" };
+    let headers = [("content-type", media_type), ("x-accel-buffering", "no")];
     Ok((headers, body).into_response())
 }
 
@@ -352,10 +362,12 @@ pub(super) async fn follow(
 async fn send_answer(
     session: Session,
     request: Statements,
-    events: &mpsc::Sender<String>,
+    is_arrow: bool,
+    events: &mpsc::Sender<Vec<u8>>,
 ) -> Result<Option<u64>> {
     let mut running = Box::pin(Running::start(session, request)).await?;
     let mut changes = ResumableRows::default();
+    let mut arrow = None;
     loop {
         let output = running.next().await?;
         let notes = [("message", &mut running.messages), ("warning", &mut running.warnings)];
@@ -363,10 +375,17 @@ async fn send_answer(
             texts.drain(..).map(move |text| event(name, &json!({ "message": text }).to_string()))
         });
         let mut text: String = notes.collect();
+        let mut part = Vec::new();
         match &output {
             Some(Output::Columns(columns)) => {
                 text += &event("columns", &announcement(columns, &running.execution).to_string());
+                arrow =
+                    is_arrow.then(|| ArrowStream::without_views(&columns.schema)).transpose()?;
             }
+            Some(Output::Rows(rows)) if let Some(stream) = &mut arrow => {
+                part = stream.part(Some(rows))?;
+            }
+            None if let Some(stream) = &mut arrow => part = stream.part(None)?,
             Some(Output::Rows(rows)) if rows.num_rows() > 0 => {
                 let rows = json_rows(rows, running.as_strings)?;
                 text += &if running.is_subscription {
@@ -380,7 +399,12 @@ async fn send_answer(
             }
             _ => {}
         }
-        if (!text.is_empty() && events.send(text).await.is_err()) || output.is_none() {
+        if !part.is_empty() {
+            text += &event("arrow", &part.len().to_string());
+        }
+        // One message has both, so that no heartbeat comes between an event and its bytes.
+        let bytes = [text.as_bytes(), &part].concat();
+        if (!bytes.is_empty() && events.send(bytes).await.is_err()) || output.is_none() {
             return Ok(running.timestamp);
         }
     }

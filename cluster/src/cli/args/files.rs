@@ -15,12 +15,14 @@ Examples:
   date | rainstorm fs append - /notes.txt
   rainstorm fs tail -f /notes.txt
   rainstorm fs get -r '/output/2001-*' results
+  rainstorm fs export /output/delays delays.parquet
   rainstorm fs mv /output/old /archive/
   rainstorm fs put flights.csv s3://bucket/input/
 
 Paths are the same as in sdfs:// URLs. Without --master, the command connects to the process that
 holds the data directory, or opens the directory itself if no process does. put, get and ls also
-take s3://, az:// and gs:// URLs, with the keys in the variables AWS_*, AZURE_STORAGE_* or GOOGLE_*.";
+take s3://, az:// and gs:// URLs, with the keys in the variables AWS_*, AZURE_STORAGE_* or GOOGLE_*.
+The commands that only read also take an admin's login, as in --master https://ada@HOST:PORT.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = FS_EXAMPLES)]
@@ -95,9 +97,9 @@ pub(crate) enum FsCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Print the last lines of a file
+    /// Print the last lines of a file, or the last committed rows of a result directory
     Tail {
-        /// File to read
+        /// File or result directory to read
         path: String,
         /// Number of lines to print
         #[arg(short = 'n', long, value_name = "N", default_value = "10")]
@@ -115,10 +117,21 @@ pub(crate) enum FsCommand {
         /// Copy directories recursively
         #[arg(short, long)]
         recursive: bool,
+        /// Delete the local part files that a downloaded result no longer has
+        #[arg(long, requires = "recursive")]
+        delete: bool,
     },
-    /// Print files
+    /// Write the current rows of a result or a table to one local file
+    Export {
+        /// Path of a result, which has a slash, or the name of a table or a view
+        #[arg(value_name = "PATH")]
+        source: String,
+        /// Local .parquet, .csv, .tsv or .json file; text may also end with .gz or .zst
+        file: PathBuf,
+    },
+    /// Print files, or the committed rows of result directories
     Cat {
-        /// Files or patterns
+        /// Files, result directories or patterns
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<String>,
     },

@@ -355,6 +355,9 @@ pub(crate) struct Submit {
     pub(crate) script: ScriptOptions,
     #[command(flatten)]
     pub(crate) target: Target,
+    /// Wait for the end, or for the first checkpoint of an unbounded job, and fail if the job does
+    #[arg(long)]
+    pub(crate) wait: bool,
     /// Accepted for symmetry with `run`; only the job id is printed
     #[arg(long, value_enum, default_value = "table", hide = true)]
     pub(crate) format: Format,
@@ -367,7 +370,7 @@ Examples:
 
 Warnings name unbounded state, and the places where the default and the Flink dialect differ. Only
 errors give exit status 1. A script that defines all it uses needs no cluster. For other scripts, the
-catalog and SDFS are read from --master or --data.";
+catalog and SDFS are read from --master or --data. A running cluster also decides the dialect.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = CHECK_EXAMPLES)]
@@ -375,6 +378,9 @@ pub(crate) struct Check {
     /// SQL script to check
     #[arg(value_name = "FILE.sql")]
     pub(crate) file: PathBuf,
+    /// Also report what `submit` refuses
+    #[arg(long)]
+    pub(crate) submit: bool,
     /// Output format; all but table print one row for each error or warning
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,

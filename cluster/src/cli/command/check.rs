@@ -16,9 +16,11 @@ use rainstorm_planner::error::{SqlError, SqlErrorCode};
 use rainstorm_planner::finding::{Finding, FindingKind};
 use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
+use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::{Planner, STACK_BYTES};
 use rainstorm_proto::client::{self as proto, ExecuteRequest};
-use rainstorm_sql_service::{FileInference, read_catalog};
+use rainstorm_sql_service::dialects::DIALECT;
+use rainstorm_sql_service::{FileInference, read_catalog, submission_refusal};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -26,15 +28,18 @@ use tokio_util::sync::CancellationToken;
 use super::files::{self, Files};
 use super::run::request;
 use crate::cli::args::{Check, FsTarget, JobOptions, Target};
+use crate::cli::connect::{connect_running, owner};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, format_batch, write_results, write_text};
+use crate::cli::query::{first_column, request_of};
 use crate::cli::sql_errors;
 use crate::cli::stderr::write_stderr;
 
 /// Reports the errors and warnings of a script. Only errors make the command fail.
 pub(crate) async fn check(check: Check, context: &Context) -> Result<()> {
     let request = request(&check.file, &JobOptions::default(), &check.script)?;
+    let request = ExecuteRequest { detached: check.submit, ..request };
     let (name, text) = (check.file.display().to_string(), request.text.clone());
     let work = Box::pin(findings_at(&check.target, request, context));
     let findings = context.interrupt.begin().or_interrupted(work).await?;
@@ -54,13 +59,32 @@ pub(crate) async fn check(check: Check, context: &Context) -> Result<()> {
     if errors > 0 { Err(CliError::Reported) } else { Ok(()) }
 }
 
+/// Returns the dialect in which a running cluster starts scripts.
+async fn dialect_at(target: &Target, context: &Context) -> Result<Option<String>> {
+    if target.master.is_none() && !matches!(owner(&target.data), Ok(Some(_))) {
+        return Ok(None);
+    }
+    let sql = format!("SELECT `value` FROM rainstorm.settings WHERE `key` = '{DIALECT}'");
+    let mut connection = connect_running(target, context).await?;
+    Ok(first_column(&mut connection.statements, request_of(sql)).await?.pop())
+}
+
 /// Plans a script on its own, and if that fails, with the catalog and the files of a cluster. A
-/// self-contained script thus neither waits for a cluster nor locks a data directory.
+/// self-contained script thus needs no cluster, and locks no data directory.
 async fn findings_at(
     target: &Target,
-    request: ExecuteRequest,
+    mut request: ExecuteRequest,
     context: &Context,
 ) -> Result<Vec<Finding>> {
+    if !request.settings.keys().any(|key| key.eq_ignore_ascii_case(DIALECT)) {
+        match dialect_at(target, context).await {
+            Ok(dialect) => request.settings.extend(dialect.map(|name| (DIALECT.to_owned(), name))),
+            Err(CliError::Failed { message, .. }) => {
+                write_stderr(&format!("note: checked in the default dialect: {message}\n"));
+            }
+            Err(other) => return Err(other),
+        }
+    }
     let alone = findings(request.clone(), Catalog::default(), None).await?;
     let has = |code| alone.iter().any(|finding| finding.kind == FindingKind::Error(code));
     let is_syntax = |finding: &Finding| finding.kind == FindingKind::Error(SqlErrorCode::Parse);
@@ -136,7 +160,25 @@ fn plan(request: ExecuteRequest, catalog: &Catalog) -> Vec<Finding> {
         variables: request.variables.into_iter().collect(),
     };
     findings.extend(planner().check(&session, &script));
+    if request.detached && !findings.iter().any(|finding| finding.kind.is_error()) {
+        findings.extend(refusals_of_submit(&session, &script).into_iter().map(Finding::from));
+    }
     findings
+}
+
+fn refusals_of_submit(session: &Session, script: &Script) -> Vec<SqlError> {
+    let mut session = rainstorm_planner::context::Session::from(session);
+    session.settings.use_timeline(TimelineUse::Reads);
+    match planner().plan_script(&mut session, script, &Arc::default(), &|_| {}) {
+        Ok(steps) => {
+            let steps: Vec<_> = steps.into_iter().map(|timed| timed.step).collect();
+            let code = SqlErrorCode::InvalidStatement;
+            let error =
+                |message| SqlError { code, message, line: 0, column: 0, length: 0, help: None };
+            submission_refusal(&steps).map(error).into_iter().collect()
+        }
+        Err(errors) => errors.0,
+    }
 }
 
 /// Prints each warning as a line of standard output, and the errors as `run` does.

@@ -24,7 +24,7 @@ const KEYWORDS: &str = "ALTER AND ARRAY AS ASC BETWEEN BIGINT BOOLEAN BY CASE CA
 const CALLED: [&str; 6] = ["CAST", "COUNT", "CUMULATE", "DESCRIPTOR", "HOP", "TUMBLE"];
 
 /// The backslash commands.
-const COMMANDS: &str = "\\? \\d \\d+ \\df \\dt \\dv \\e \\i \\o \\q \\timing \\x";
+const COMMANDS: &str = "\\? \\d \\d+ \\df \\dt \\dv \\e \\h \\i \\ls \\o \\q \\timing \\x";
 
 /// Completes the word before the cursor.
 pub(super) struct SqlCompleter {
@@ -60,6 +60,8 @@ impl Completer for SqlCompleter {
     fn complete(&mut self, line: &str, position: usize) -> CompletionResult {
         let mut candidates = if self.is_pasted.load(Ordering::Relaxed) {
             Candidates { start: position, values: vec!["\t".to_owned()] }
+        } else if let Some(found) = sdfs_paths(&line[..position], |path| self.names.entries(path)) {
+            found.printable()
         } else {
             candidates(line, position, &self.names.known()).printable()
         };
@@ -95,6 +97,23 @@ fn candidates(text: &str, position: usize, known: &KnownNames) -> Candidates {
     let start = start.map_or(0, |at| at + before[at..].chars().next().map_or(1, char::len_utf8));
     let (before, word) = before.split_at(start);
     Candidates { start, values: complete_word(text, before, word, known) }
+}
+
+/// Completes an `sdfs:///` URL in quotes, or the argument of `\ls`. `entries` lists a directory.
+fn sdfs_paths(before: &str, entries: impl FnOnce(&str) -> Vec<String>) -> Option<Candidates> {
+    let (typed, quote) = match open_quote(before) {
+        Some(quote) => (Some(&before[quote + 1..]).filter(|url| url.starts_with("sdfs:///"))?, "'"),
+        None => (argument(before.trim_start()).filter(|(command, _)| *command == "\\ls")?.1, ""),
+    };
+    let (directory, name) = typed.split_at(typed.rfind('/').map_or(0, |slash| slash + 1));
+    let is_offered = |entry: &String| {
+        entry.starts_with(name) && !(name.is_empty() && entry.starts_with(['_', '.']))
+    };
+    let complete = |entry: String| {
+        format!("{directory}{entry}{}", if entry.ends_with('/') { "" } else { quote })
+    };
+    let values = entries(directory).into_iter().filter(is_offered).map(complete).collect();
+    Some(Candidates { start: before.len() - typed.len(), values })
 }
 
 /// Returns the offset of the opening quote, if the cursor is in a string literal.
@@ -217,6 +236,9 @@ fn quoted(text: &str, before: &str, word: &str, known: &KnownNames) -> Vec<Strin
     if upper.strip_suffix("FROM").is_some_and(|rest| rest.trim_end().ends_with("METADATA")) {
         return closed(with_prefix(word, table_options::metadata_keys(text)));
     }
+    if ["FROM", "JOIN", "DESCRIBE"].iter().any(|keyword| last.eq_ignore_ascii_case(keyword)) {
+        return closed(paths(word));
+    }
     if !before.ends_with(['(', ',']) || !(upper.contains("WITH") || upper.contains("OPTIONS")) {
         return Vec::new();
     }
@@ -256,6 +278,21 @@ mod tests {
         let fleet: &[&str] = &["tail", "model"];
         let tables = [("flights", flights), ("Fleet", fleet)];
         NameCache::of(&tables, &["FLOOR", "FIRST_VALUE"], &["parallelism.default", "state.ttl"])
+    }
+
+    #[test]
+    fn paths_of_sdfs_are_completed_from_their_directory() {
+        let complete = |before| {
+            let entries = |directory: &str| {
+                assert!(directory.ends_with("/out/"), "{directory}");
+                ["_commits/", "sales/", "sales.csv"].map(str::to_owned).to_vec()
+            };
+            sdfs_paths(before, entries).map(|found| (found.start, found.values.join(" ")))
+        };
+        let quoted = "sdfs:///out/sales/ sdfs:///out/sales.csv'";
+        assert_eq!(complete("FROM 'sdfs:///out/"), Some((6, quoted.to_owned())));
+        assert_eq!(complete("\\ls /out/sales."), Some((4, "/out/sales.csv".to_owned())));
+        assert_eq!(complete("FROM 'out/"), None);
     }
 
     #[test]

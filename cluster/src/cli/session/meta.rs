@@ -13,14 +13,16 @@ pub(super) const HELP: &str = "\
 \\d+ NAME      show its columns and its CREATE statement
 \\df           list functions
 \\e            edit the last statement in $EDITOR, then run it
+\\h STATEMENT  explain a statement, such as CREATE TABLE
 \\i FILE       run a SQL script; its paths are relative to its directory
+\\ls [PATH]    list a directory of SDFS
 \\o [FILE]     write results to FILE, or to standard output again
 \\x            toggle expanded display (also \\x on, \\x off and \\x auto)
 \\timing       toggle timing of statements (also \\timing on and \\timing off)
 \\?            show this help (also help)
 \\q            quit (also quit, exit and Ctrl-D)
 
-Statements end with ; and may span several lines. Tab completes names.
+Statements end with ; and may span several lines. Tab completes names and paths.
 Ctrl-C cancels the running query, or clears the line.
 Long results are paged with $PAGER or less. An empty PAGER turns paging off.
 Try: SHOW TABLES; SHOW JOBS; SHOW FUNCTIONS; EXPLAIN SELECT …; SET;
@@ -36,6 +38,10 @@ pub(crate) enum Input<'a> {
         name: &'a str,
         with_definition: bool,
     },
+    /// Lists a path of SDFS.
+    Files(&'a str),
+    /// Shows the manual's section about a statement.
+    Explain(&'a str),
     Edit,
     Include(PathBuf),
     /// Redirects results to a file, or back to standard output.
@@ -67,6 +73,8 @@ impl<'a> Input<'a> {
             ("\\df", None) => Self::List("SHOW FUNCTIONS;"),
             ("\\d", Some(name)) => Self::Describe { name, with_definition: false },
             ("\\d+" | ".schema", Some(name)) => Self::Describe { name, with_definition: true },
+            ("\\ls", path) => Self::Files(path.unwrap_or("/").trim_matches('\'')),
+            ("\\h", Some(statement)) => Self::Explain(statement),
             ("\\e", None) => Self::Edit,
             ("\\i", Some(file)) => Self::Include(path(file)),
             ("\\i", None) => Self::Unknown("\\i requires a file name".into()),

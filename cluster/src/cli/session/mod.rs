@@ -1,6 +1,7 @@
 //! A client session: runs statements and backslash commands from the prompt, `-c` or standard
 //! input.
 
+mod manual;
 mod meta;
 mod names;
 mod pending;
@@ -96,6 +97,8 @@ impl<'a> Session<'a> {
             Input::Sql("") => Outcome::Finished,
             Input::Sql(_) => self.execute(text.trim_end(), "<sql>", None),
             Input::List(statement) => self.list(statement),
+            Input::Files(path) => self.execute(&names::listing_sql(path), "<sql>", None),
+            Input::Explain(statement) => manual::show(statement),
             Input::Describe { name, with_definition } => self.describe(name, with_definition),
             Input::Include(file) => self.include(&file),
             Input::Output(file) => self.redirect(file.as_deref()),
@@ -226,9 +229,9 @@ impl<'a> Session<'a> {
     pub(crate) fn refresh(&mut self, names: &NameCache) {
         let request = self.request_of("SHOW TABLES;");
         let mut operation = self.context.interrupt.begin();
-        let client = &mut self.connection.client;
+        let statements = self.connection.statements.clone();
         let refresh = async {
-            names.refresh(client, request).await;
+            names.refresh(statements, request).await;
             Ok(())
         };
         // Completion is optional, so a failure must not block the prompt.

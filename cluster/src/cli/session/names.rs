@@ -1,24 +1,29 @@
 //! A cache of the table, column, function and setting names that tab completion offers.
 
 use std::collections::BTreeMap;
-use std::io::Cursor;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
-use arrow::ipc::reader::StreamReader;
-use arrow::util::display::array_value_to_string;
 use rainstorm_base::sync::lock;
 use rainstorm_proto::client::ExecuteRequest;
-use rainstorm_proto::client::client_client::ClientClient;
-use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::session::statements_client::StatementsClient;
+use tokio::runtime::Handle;
 
 use crate::cli::login::ClientConnection;
+use crate::cli::query::{first_column, literal};
 
+/// How long a Tab waits for the listing of a directory.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of tables whose columns are fetched.
 const TABLES_MAX: usize = 200;
 
 /// A shared handle to the cached names. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct NameCache(Arc<Mutex<KnownNames>>);
+pub(crate) struct NameCache {
+    known: Arc<Mutex<KnownNames>>,
+    /// Where the names were last fetched.
+    master: Arc<Mutex<Option<Master>>>,
+}
 
 /// The names that the leader last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,7 +38,17 @@ pub(crate) struct KnownNames {
 
 impl NameCache {
     pub(crate) fn known(&self) -> MutexGuard<'_, KnownNames> {
-        lock(&self.0)
+        lock(&self.known)
+    }
+
+    /// Lists a directory of SDFS. It blocks, so it must not be called on a runtime thread.
+    pub(crate) fn entries(&self, directory: &str) -> Vec<String> {
+        let Some(mut master) = lock(&self.master).clone() else { return Vec::new() };
+        let sql = listing_sql(directory);
+        let runtime = master.runtime.clone();
+        let listed =
+            async { tokio::time::timeout(LISTING_TIMEOUT, master.first_column(&sql)).await };
+        runtime.block_on(listed).ok().flatten().unwrap_or_default()
     }
 
     /// Marks the cache stale if `statement` may define or drop names.
@@ -46,10 +61,11 @@ impl NameCache {
     /// Fetches the names from the leader. The old names stay if it does not respond.
     pub(crate) async fn refresh(
         &self,
-        client: &mut ClientClient<ClientConnection>,
+        statements: StatementsClient<ClientConnection>,
         request: ExecuteRequest,
     ) {
-        let mut master = Master { client, request };
+        let mut master = Master { statements, request, runtime: Handle::current() };
+        *lock(&self.master) = Some(master.clone());
         let Some(mut tables) = master.first_column("SHOW TABLES;").await else { return };
         tables.sort_unstable();
         let before = self.known().clone();
@@ -77,39 +93,38 @@ impl NameCache {
         let tables = tables.iter().map(|(name, columns)| ((*name).to_owned(), owned(columns)));
         let (functions, settings) = (owned(functions), owned(settings));
         let known = KnownNames { tables: tables.collect(), functions, settings, stale: false };
-        Self(Arc::new(Mutex::new(known)))
+        Self { known: Arc::new(Mutex::new(known)), ..Self::default() }
     }
 }
 
-struct Master<'a> {
-    client: &'a mut ClientClient<ClientConnection>,
+/// The session in which names are fetched.
+#[derive(Debug, Clone)]
+struct Master {
+    statements: StatementsClient<ClientConnection>,
     request: ExecuteRequest,
+    runtime: Handle,
 }
 
-impl Master<'_> {
+impl Master {
     /// Runs a statement and returns its first column as strings.
     async fn first_column(&mut self, text: &str) -> Option<Vec<String>> {
         let request = ExecuteRequest { text: text.to_owned(), ..self.request.clone() };
-        let mut events = self.client.execute(request).await.ok()?.into_inner();
-        let mut texts = Vec::new();
-        while let Ok(Some(event)) = events.message().await {
-            match event.event {
-                Some(Event::Rows(rows)) => texts.extend(first_column(&rows.batches)),
-                Some(Event::Finished(_)) => return Some(texts),
-                Some(Event::Failed(_)) => return None,
-                _ => {}
-            }
-        }
-        None
+        first_column(&mut self.statements, request).await.ok()
     }
 }
 
-fn first_column(batches: &[u8]) -> Vec<String> {
-    let Ok(reader) = StreamReader::try_new(Cursor::new(batches), None) else { return Vec::new() };
-    let batches = reader.flatten().filter(|batch| batch.num_columns() > 0);
-    let texts = batches.flat_map(|batch| {
-        let texts = (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(0), row));
-        texts.flatten().collect::<Vec<_>>()
-    });
-    texts.collect()
+/// Returns the query that lists the entries of a directory of SDFS, or one file. The names of
+/// directories end with a slash.
+pub(super) fn listing_sql(path: &str) -> String {
+    let path = path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/');
+    let directory = if path.is_empty() { "/".to_owned() } else { format!("/{path}/") };
+    format!(
+        "SELECT name, SUM(size) AS size, COUNT(*) AS files, MAX(modified) AS modified FROM (\
+         SELECT CASE WHEN path = {file} THEN path ELSE REGEXP_REPLACE(SUBSTRING(path FROM {start}), '/.*', '/') END AS name, \
+         size, modified FROM rainstorm.files WHERE path = {file} OR STARTS_WITH(path, {prefix})\
+         ) AS entries GROUP BY name ORDER BY name;",
+        file = literal(&format!("/{path}")),
+        start = directory.chars().count() + 1,
+        prefix = literal(&directory),
+    )
 }

@@ -40,10 +40,31 @@ async fn a_user_runs_sql_with_its_role() {
         let ran = command_of(&cluster, "wes", &[&arguments[..], &flags].concat()).await;
         fails(&ran, "only admins may name a path");
     }
-    for command in [&["fs", "ls"][..], &["logs"], &["members"], &["masters"]] {
+    for command in [&["fs", "rm", "/x"][..], &["logs"], &["members"], &["masters"]] {
         fails(&command_of(&cluster, "ada", command).await, "this command has no login");
     }
     fails(&command_of(&cluster, "ada", &["drain", "any"]).await, "needs the cluster key");
+}
+
+#[tokio::test]
+async fn an_admin_reads_results_and_a_reader_exports_tables() {
+    let result =
+        "CREATE TABLE t WITH ('path' = 'sdfs:///out', 'format' = 'parquet') AS SELECT 1 AS n";
+    let cluster = with_users(result).await;
+    let files = async |user, line: &str| {
+        command_of(&cluster, user, &line.split(' ').collect::<Vec<_>>()).await
+    };
+    assert_eq!(succeeds(files("ada", "fs cat /out").await), "n\n1\n");
+    assert_eq!(succeeds(files("ada", "fs tail /out").await), "n\n1\n");
+    succeeds(files("ada", "fs get -r /out copy").await);
+    assert_eq!(cluster.sql("SELECT * FROM 'copy'").await, ["1"]);
+    succeeds(files("ada", "fs export /out a.csv").await);
+    succeeds(files("rae", "fs export t b.csv").await);
+    for file in ["a.csv", "b.csv"] {
+        assert_eq!(fs::read_to_string(cluster.path(file)).unwrap(), "n\n1\n");
+    }
+    fails(&files("rae", "fs export /out c.csv").await, "only admins may name a path");
+    fails(&files("rae", "fs cat /out").await, "admin");
 }
 
 #[tokio::test]

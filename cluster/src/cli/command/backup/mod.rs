@@ -60,7 +60,7 @@ pub(super) async fn save_system_files(
     context: &Context,
 ) -> Result<()> {
     let cluster_id = running_cluster_id(target, context).await?;
-    let source = source_of(&open_files(target, context).await?);
+    let source = source_of(&open_files(target, context).await?)?;
     // The timeline names files of changes, which are deleted soon after they are written.
     let is_system = |path: &str| {
         is_system_path(&path.into()) || path.starts_with("tables/") && path.contains("/_changes/")
@@ -81,8 +81,8 @@ async fn save(directory: &str, target: &Target, context: &Context) -> Result<()>
     }
     let files = open_files(target, context).await?;
     let cluster_id = match &files {
-        Files::Online(_) => running_cluster_id(target, context).await?,
         Files::Offline(_, data) => data.identity().cluster_id.unwrap_or_default(),
+        _ => running_cluster_id(target, context).await?,
     };
     if let Some(path) = local {
         // A backup has the cluster's secrets.
@@ -90,7 +90,7 @@ async fn save(directory: &str, target: &Target, context: &Context) -> Result<()>
         created.map_err(|error| CliError::io(format!("cannot create {directory}"), error))?;
     }
     let (repository, report) = (open(directory)?, reporter(directory.to_owned()));
-    let saved = Box::pin(repository.save(&source_of(&files), cluster_id, &report)).await;
+    let saved = Box::pin(repository.save(&source_of(&files)?, cluster_id, &report)).await;
     drop(report);
     let saved = saved.map_err(|error| match (&files, &error) {
         (Files::Offline(..), FsError::Remote { .. }) => CliError::failed(
@@ -219,11 +219,11 @@ async fn open_files(target: &Target, context: &Context) -> Result<Files> {
     files::open(&FsTarget { master, data }, false, context).await
 }
 
-fn source_of(files: &Files) -> Source {
-    match files {
-        Files::Online(store) => Source::Running(store.clone()),
+fn source_of(files: &Files) -> Result<Source> {
+    Ok(match files {
         Files::Offline(store, _) => Source::Stopped(store.clone()),
-    }
+        _ => Source::Running(files.online()?.clone()),
+    })
 }
 
 async fn running_cluster_id(target: &Target, context: &Context) -> Result<Uuid> {

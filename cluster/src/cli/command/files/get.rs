@@ -3,26 +3,37 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path as LocalPath, PathBuf};
+use std::sync::Arc;
 
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt as _};
 use rainstorm_core::storage::s3::shown;
 
-use super::each;
 use super::partial::Partial;
 use super::transfer::{Transfer, distinct, files_of};
+use super::{each, stale};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::TransferProgress;
+
+/// The flags of `fs get`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Options {
+    /// Whether directories are copied.
+    pub(super) recursive: bool,
+    /// Whether the local part files that a result no longer has are deleted.
+    pub(super) delete: bool,
+}
 
 /// Downloads `paths` to `local`, or into it if it is a directory. The default is the current
 /// directory. All checks precede the first download.
 pub(super) async fn get(
-    store: &dyn ObjectStore,
+    shared: &Arc<dyn ObjectStore>,
     paths: &[Path],
     local: Option<&LocalPath>,
-    recursive: bool,
+    Options { recursive, delete }: Options,
 ) -> Result<()> {
+    let store = &**shared;
     let local = local.unwrap_or(LocalPath::new(""));
     let into = local.as_os_str().is_empty() || local.is_dir();
     if paths.len() > 1 && !into {
@@ -31,7 +42,9 @@ pub(super) async fn get(
     let mut transfers = Vec::new();
     for path in paths {
         let name = path.filename().unwrap_or_default();
-        let target = if into { local.join(name) } else { local.to_path_buf() };
+        let may_update = recursive && paths.len() == 1;
+        let is_inside = into && !(may_update && stale::is_copy_of(local, shared, path).await);
+        let target = if is_inside { local.join(name) } else { local.to_path_buf() };
         let missing = || format!("file {} does not exist", shown(path));
         for source in files_of(store, path, recursive, missing).await? {
             let below = source.prefix_match(path).into_iter().flatten();
@@ -40,13 +53,16 @@ pub(super) async fn get(
             transfers.push(Transfer { source, target });
         }
     }
-    each(&distinct(transfers)?, async |Transfer { source, target }| {
+    let transfers = distinct(transfers)?;
+    let copies = if recursive { stale::find(shared, &transfers).await? } else { Vec::new() };
+    each(&transfers, async |Transfer { source, target }| {
         let parent = target.parent().map(PathBuf::from).unwrap_or_default();
         let made = tokio::fs::create_dir_all(&parent).await;
         made.map_err(|error| CliError::io(format!("cannot make {}", parent.display()), error))?;
         get_file(store, source, target).await
     })
-    .await
+    .await?;
+    copies.into_iter().try_for_each(|copy| copy.settle(delete))
 }
 
 /// Fails if `target` is a directory or lies below a file. Also fails if its directory is missing,

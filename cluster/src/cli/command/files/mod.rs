@@ -1,15 +1,20 @@
 //! `rainstorm fs`: file operations on SDFS, and transfers to and from cloud storage.
 
 mod append;
+mod export;
 mod fsck;
 mod get;
 mod guard;
+mod http_store;
+mod identical;
 mod partial;
 mod paths;
 mod put;
 mod relocate;
 mod remove;
+mod results;
 mod sizes;
+mod stale;
 mod tail;
 mod transfer;
 mod tree;
@@ -33,16 +38,19 @@ use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 
 use self::fsck::check;
 use self::get::get;
+use self::http_store::HttpStore;
 use self::paths::{Entry, entry, expand, file, parse};
 use self::put::put;
 use self::relocate::relocate;
 use self::remove::remove_all;
+use self::results::Results;
 use self::sizes::sizes;
 use super::ring::{CACHES, DISKS, locate, statistics};
 use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::connect::{not_running, owner, route};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
+use crate::cli::login::{is_url, log_in};
 use crate::cli::output::{Stdout, write_text};
 
 /// Runs an `fs` subcommand.
@@ -53,10 +61,25 @@ pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
         if let Some(result) = Box::pin(run_in_cloud(&fs.command)).await {
             return result;
         }
-        let files = open(&fs.target, creates, context).await?;
-        run(&files, fs, context).await
+        if let FsCommand::Export { source, file } = &fs.command {
+            return Box::pin(export::export(source, file, &fs.target, context)).await;
+        }
+        let files = match fs.target.master.as_deref().filter(|_| only_reads(&fs.command)) {
+            Some(address) => readable(address, context).await?,
+            None => open(&fs.target, creates, context).await?,
+        };
+        Box::pin(run(&files, fs, context)).await
     };
     operation.or_interrupted(work).await
+}
+
+/// Returns whether a command needs no more than a login allows.
+fn only_reads(command: &FsCommand) -> bool {
+    use FsCommand::{Cat, Du, Get, Ls, Stat, Tail, Tree};
+    matches!(
+        command,
+        Cat { .. } | Du { .. } | Get { .. } | Ls { .. } | Stat { .. } | Tail { .. } | Tree { .. }
+    )
 }
 
 /// A handle to a cluster's files.
@@ -65,6 +88,8 @@ pub(crate) enum Files {
     Online(RemoteStore),
     /// The files in a data directory, which this process has locked.
     Offline(SdfsStore, DataDirectory),
+    /// The files of a running cluster, as an admin reads them through a login.
+    LoggedIn(HttpStore),
 }
 
 impl Files {
@@ -72,21 +97,23 @@ impl Files {
         match self {
             Self::Online(store) => Arc::new(store.clone()),
             Self::Offline(store, _) => Arc::new(store.clone()),
+            Self::LoggedIn(store) => Arc::new(store.clone()),
         }
     }
 
     /// Returns the store for an operation that needs a running cluster.
-    fn online(&self) -> Result<&RemoteStore> {
+    pub(crate) fn online(&self) -> Result<&RemoteStore> {
         match self {
             Self::Online(store) => Ok(store),
             Self::Offline(_, directory) => Err(not_running(directory.path())),
+            Self::LoggedIn(_) => Err(CliError::new("this command needs the cluster key")),
         }
     }
 
     async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         match self {
-            Self::Online(store) => Ok(store.append(path, data).await?),
             Self::Offline(store, _) => Ok(store.append(path, data).await?),
+            _ => Ok(self.online()?.append(path, data).await?),
         }
     }
 }
@@ -137,23 +164,36 @@ pub(crate) async fn open_offline(data: &LocalPath) -> Result<Option<Files>> {
     Ok(Some(Files::Offline(SdfsStore::new(Sdfs::start(config, log).await?), directory)))
 }
 
+/// Connects with a login if the address has one, and else with the cluster key.
+async fn readable(address: &str, context: &Context) -> Result<Files> {
+    if !is_url(address) {
+        return remote(address, context).await;
+    }
+    let urls: Vec<_> = address.split(',').map(|url| url.trim().to_owned()).collect();
+    Ok(Files::LoggedIn(HttpStore::new(log_in(&urls).await?.0)))
+}
+
 async fn remote(address: &str, context: &Context) -> Result<Files> {
     Ok(Files::Online(RemoteStore::new(route(address, context).await?)))
 }
 
 async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Result<()> {
     let store = &*files.store();
+    let results = Results { files, target: &target, context };
     match command {
         FsCommand::Locate { path } => locate(parse(&path)?.as_ref(), &target, context).await,
         FsCommand::Fsck { path } => check(files.online()?, &parse(&path)?, &target, context).await,
         FsCommand::Append { local, path, force } => {
             append::append(files, &local, &parse(&path)?, force).await
         }
-        FsCommand::Tail { path, lines, follow: true } => {
-            tail::follow(files.online()?, &parse(&path)?, lines).await
-        }
-        FsCommand::Tail { path, lines, follow: false } => {
-            tail::tail(store, &parse(&path)?, lines).await.map(drop)
+        FsCommand::Tail { path, lines, follow } => {
+            let path = &parse(&path)?;
+            match files {
+                _ if results.tail(path, lines, follow).await? => Ok(()),
+                _ if !follow => tail::tail(store, path, lines).await.map(drop),
+                Files::LoggedIn(_) => tail::poll(store, path, lines).await,
+                _ => tail::follow(files.online()?, path, lines).await,
+            }
         }
         FsCommand::Ls { paths, recursive, .. } if paths.is_empty() => {
             list(store, "/", recursive).await
@@ -164,10 +204,17 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Put { locals, path, recursive, create, force } => {
             put(store, &locals, &path, put::Options { recursive, create, force }).await
         }
-        FsCommand::Get { paths, recursive } => download(store, &paths, recursive).await,
-        FsCommand::Cat { paths } => {
-            each(&expand_all(store, &paths).await?, async |path| cat(store, path).await).await
+        FsCommand::Get { paths, recursive, delete } => {
+            results.refuse_awaited(&parse(&paths[0])?).await?;
+            download(files.store(), &paths, get::Options { recursive, delete }).await
         }
+        FsCommand::Cat { paths } => {
+            let show = async |path: &Path| {
+                if results.cat(path).await? { Ok(()) } else { cat(store, path).await }
+            };
+            each(&expand_all(store, &paths).await?, show).await
+        }
+        FsCommand::Export { .. } => unreachable!("it opens the cluster itself"),
         FsCommand::Cp { paths, to, recursive, force } => {
             let paths = expand_all(store, &paths).await?;
             relocate(store, &paths, &to, relocate::Mode::Copy { recursive }, force).await
@@ -190,23 +237,30 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
 }
 
 /// Runs `fs get`. If there are several arguments, the last is the destination.
-async fn download(store: &dyn ObjectStore, arguments: &[String], recursive: bool) -> Result<()> {
+async fn download(
+    shared: Arc<dyn ObjectStore>,
+    arguments: &[String],
+    options: get::Options,
+) -> Result<()> {
+    let store = &*shared;
     match arguments {
         [paths @ .., last] if !paths.is_empty() => {
             let local = (last != "-").then_some(LocalPath::new(last));
             let paths = expand_all(store, paths).await?;
             match local {
-                Some(local) => get(store, &paths, Some(local), recursive).await,
+                Some(local) => get(&shared, &paths, Some(local), options).await,
                 None => each(&paths, async |path| cat(store, path).await).await,
             }
         }
-        paths => get(store, &expand_all(store, paths).await?, None, recursive).await,
+        paths => get(&shared, &expand_all(store, paths).await?, None, options).await,
     }
 }
 
 /// Runs a command whose paths are in a cloud, which needs no cluster. Returns `None` for any other.
 async fn run_in_cloud(command: &FsCommand) -> Option<Result<()>> {
-    let store = &Storage::default().s3(&BTreeMap::new()).qualified();
+    let shared: Arc<dyn ObjectStore> =
+        Arc::new(Storage::default().s3(&BTreeMap::new()).qualified());
+    let store = &*shared;
     let are_in_cloud = |paths: &[String]| {
         !paths.is_empty() && paths.iter().all(|path| path_of(path).is_some_and(|it| !it.is_empty()))
     };
@@ -216,13 +270,18 @@ async fn run_in_cloud(command: &FsCommand) -> Option<Result<()>> {
             let options = put::Options { recursive: *recursive, create: *create, force: true };
             put(store, locals, path, options).await
         }
-        FsCommand::Get { paths, recursive } => match paths.as_slice() {
-            [_] if are_in_cloud(paths) => download(store, paths, *recursive).await,
-            [sources @ .., last] if are_in_cloud(sources) && path_of(last).is_none() => {
-                download(store, paths, *recursive).await
+        &FsCommand::Get { ref paths, recursive, delete } => {
+            let is_download = match paths.as_slice() {
+                [sources @ .., last] if !sources.is_empty() => {
+                    are_in_cloud(sources) && path_of(last).is_none()
+                }
+                only => are_in_cloud(only),
+            };
+            if !is_download {
+                return refusal(command);
             }
-            _ => return refusal(command),
-        },
+            download(Arc::clone(&shared), paths, get::Options { recursive, delete }).await
+        }
         FsCommand::Ls { paths, recursive, .. } if are_in_cloud(paths) => {
             each(paths, async |path| list(store, path, *recursive).await).await
         }
@@ -248,7 +307,7 @@ fn refusal(command: &FsCommand) -> Option<Result<()>> {
         | FsCommand::Du { path }
         | FsCommand::Locate { path }
         | FsCommand::Fsck { path } => vec![path],
-        FsCommand::Df { .. } | FsCommand::Cache { .. } => Vec::new(),
+        FsCommand::Df { .. } | FsCommand::Cache { .. } | FsCommand::Export { .. } => Vec::new(),
     };
     let text = "S3 URLs work only in `fs put LOCAL… s3://BUCKET/KEY`, `fs get s3://BUCKET/KEY… \
                 [LOCAL]` and `fs ls s3://BUCKET/KEY…`, and so do those of Azure and Google";
@@ -358,6 +417,7 @@ mod tests {
     use super::*;
 
     const PART_BYTES: usize = 4 << 20;
+    const RECURSIVE: get::Options = get::Options { recursive: true, delete: false };
 
     fn path(text: &str) -> Vec<Path> {
         vec![parse(text).unwrap()]
@@ -365,7 +425,7 @@ mod tests {
 
     #[tokio::test]
     async fn files_go_in_and_come_out_whole() {
-        let store = InMemory::new();
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let directory = tempfile::tempdir().unwrap();
         for size in [0, 5, PART_BYTES - 1, PART_BYTES, PART_BYTES + 1, 2 * PART_BYTES] {
             let local = directory.path().join("local");
@@ -376,7 +436,7 @@ mod tests {
                 put(&store, from_ref(&local), &format!("/to/{create}/{size}/"), how).await.unwrap();
                 let to = format!("to/{create}/{size}/local");
                 let back = directory.path().join("back");
-                get(&store, &path(&to), Some(&back), false).await.unwrap();
+                get(&store, &path(&to), Some(&back), get::Options::default()).await.unwrap();
                 assert_eq!(std::fs::read(&back).unwrap(), bytes, "{size} bytes");
                 assert!(
                     put(&store, from_ref(&local), &to, Options { create: true, ..how })
@@ -390,17 +450,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_file_that_is_not_there_cannot_be_removed_or_fetched() {
-        let store = InMemory::new();
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let directory = tempfile::tempdir().unwrap();
         assert!(remove_all(&store, &["/nothing".into()], false, false).await.is_err());
         assert!(remove_all(&store, &["/nothing".into()], true, false).await.is_err());
-        assert!(get(&store, &path("/nothing"), Some(directory.path()), true).await.is_err());
+        assert!(get(&store, &path("/nothing"), Some(directory.path()), RECURSIVE).await.is_err());
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 
     #[tokio::test]
     async fn a_directory_is_removed_only_when_asked_for() {
-        let store = InMemory::new();
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         for path in ["d/1", "d/e/2", "d2/3"] {
             store.put(&Path::from(path), "x".into()).await.unwrap();
         }
@@ -412,7 +472,7 @@ mod tests {
 
     #[tokio::test]
     async fn files_and_directories_are_copied_and_moved() {
-        let store = InMemory::new();
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         for path in ["d/1", "d/e/2", "f"] {
             store.put(&Path::from(path), path.to_owned().into()).await.unwrap();
         }
@@ -431,7 +491,7 @@ mod tests {
 
     #[tokio::test]
     async fn directories_are_copied_whole_both_ways() {
-        let store = InMemory::new();
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let directory = tempfile::tempdir().unwrap();
         let here = directory.path();
         std::fs::create_dir_all(here.join("d/e/f")).unwrap();
@@ -451,13 +511,13 @@ mod tests {
         std::fs::create_dir(here.join("back")).unwrap();
         let back = here.join("back");
         let both = [path("/to/d"), path("/to/g")].concat();
-        assert!(get(&store, &both, Some(&back), false).await.is_err());
-        get(&store, &both, Some(&back), true).await.unwrap();
-        get(&store, &path("/as"), Some(&here.join("new")), true).await.unwrap();
+        assert!(get(&store, &both, Some(&back), get::Options::default()).await.is_err());
+        get(&store, &both, Some(&back), RECURSIVE).await.unwrap();
+        get(&store, &path("/as"), Some(&here.join("new")), RECURSIVE).await.unwrap();
         for name in ["d/1", "d/e/2", "d/e/f/3", "g"] {
             assert_eq!(std::fs::read_to_string(back.join(name)).unwrap(), name);
         }
         assert_eq!(std::fs::read_to_string(here.join("new/e/f/3")).unwrap(), "d/e/f/3");
-        assert!(get(&store, &both, Some(LocalPath::new("g")), true).await.is_err());
+        assert!(get(&store, &both, Some(LocalPath::new("g")), RECURSIVE).await.is_err());
     }
 }

@@ -9,10 +9,11 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOpt
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::storage::s3::{Service, shown};
 use rainstorm_sdfs::UPLOADS;
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt as _};
 
 use super::each;
 use super::guard::check_writes;
+use super::identical::{are_identical, has_content, size_of};
 use super::paths::{check_places, child, is_directory, parse};
 use super::transfer::{Transfer, distinct, needs_recursion};
 use crate::cli::error::{CliError, Result};
@@ -108,13 +109,21 @@ async fn put_file(
     options: Options,
 ) -> Result<()> {
     let read = |error| CliError::io(format!("cannot read {}", local.display()), error);
-    let file = tokio::fs::File::open(local).await.map_err(read)?;
-    let size = file.metadata().await.map_err(read)?.len();
-    upload(store, path, file, Some(size), options.create).await
+    let mut file = tokio::fs::File::open(local).await.map_err(read)?;
+    let metadata = file.metadata().await.map_err(read)?;
+    if !metadata.is_file() {
+        return upload(store, path, file, None, options.create).await;
+    }
+    let may_skip = !options.create && Service::of_path(path).is_none();
+    if may_skip && has_content(store, path, metadata.len(), &mut file).await? {
+        return Ok(());
+    }
+    file.rewind().await.map_err(read)?;
+    upload(store, path, file, Some(metadata.len()), options.create).await
 }
 
 /// Returns the files in a local directory and below, relative to it, in the order of their names.
-fn files_under(directory: &LocalPath) -> Result<Vec<PathBuf>> {
+pub(super) fn files_under(directory: &LocalPath) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     let mut directories = vec![PathBuf::new()];
     while let Some(below) = directories.pop() {
@@ -149,7 +158,13 @@ async fn upload(
         (true, true) => S3_CREATE_BYTES,
     };
     let first = read_part(&mut input, part_bytes).await?;
+    // An input without a size can be compared only after it has been read.
+    let may_repeat =
+        size.is_none() && !create && !is_in_cloud && size_of(store, path).await?.is_some();
     if first.len() < part_bytes {
+        if may_repeat && has_content(store, path, first.len() as u64, &first[..]).await? {
+            return Ok(());
+        }
         let mode = if create { PutMode::Create } else { PutMode::Overwrite };
         store.put_opts(path, first.into(), PutOptions::from(mode)).await?;
         return Ok(());
@@ -160,7 +175,8 @@ async fn upload(
         ));
     }
     // A multipart upload cannot be conditional, but a rename can.
-    let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
+    let aside =
+        (create || may_repeat).then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
     let mut target = store.put_multipart(aside.as_ref().unwrap_or(path)).await?;
     let meter = TransferProgress::new(shown(path), size);
     if let Err(error) = upload_parts(&mut *target, first, input, meter).await {
@@ -169,13 +185,18 @@ async fn upload(
         return Err(error);
     }
     target.complete().await?;
-    if let Some(aside) = aside
-        && let Err(error) = store.rename_if_not_exists(&aside, path).await
-    {
+    let Some(aside) = aside else { return Ok(()) };
+    let renamed = if create {
+        store.rename_if_not_exists(&aside, path).await
+    } else if are_identical(store, &aside, path).await? {
+        return Ok(store.delete(&aside).await?);
+    } else {
+        store.rename(&aside, path).await
+    };
+    if renamed.is_err() {
         store.delete(&aside).await?;
-        return Err(error.into());
     }
-    Ok(())
+    Ok(renamed?)
 }
 
 async fn upload_parts(

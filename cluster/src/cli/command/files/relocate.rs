@@ -8,6 +8,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::each;
 use super::guard::{check_removal, check_writes};
+use super::identical::are_identical;
 use super::paths::{check_places, child, is_directory, parse};
 use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
@@ -48,9 +49,13 @@ pub(super) async fn relocate(
         check_writes(store, &targets).await?;
     }
     check_places(store, &targets).await?;
-    each(&transfers, async |Transfer { source, target }| match mode {
-        Mode::Copy { .. } => Ok(store.copy(source, target).await?),
-        Mode::Move => Ok(store.rename(source, target).await?),
+    each(&transfers, async |Transfer { source, target }| {
+        match (mode, are_identical(store, source, target).await?) {
+            (Mode::Copy { .. }, true) => Ok(()),
+            (Mode::Copy { .. }, false) => Ok(store.copy(source, target).await?),
+            (Mode::Move, true) => Ok(store.delete(source).await?),
+            (Mode::Move, false) => Ok(store.rename(source, target).await?),
+        }
     })
     .await
 }

@@ -1,10 +1,12 @@
 //! `rainstorm fs tail`.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use futures::stream::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _};
+use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_sdfs::RemoteStore;
 
 use super::paths::{Entry, entry, file};
@@ -14,6 +16,8 @@ use crate::cli::stderr::write_stderr;
 
 /// The block size for scanning backwards for line breaks.
 const BLOCK_BYTES: u64 = 64 << 10;
+/// How often a path is looked at, if no change is reported.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shows the last lines of a file, and returns its size.
 pub(super) async fn tail(store: &dyn ObjectStore, path: &Path, lines: usize) -> Result<u64> {
@@ -43,6 +47,25 @@ pub(super) async fn follow(store: &RemoteStore, path: &Path, lines: usize) -> Re
         shown = shown.max(written.end);
     }
     Ok(())
+}
+
+/// Like [`follow`], for a store that reports no changes. A file that has not grown counts as replaced.
+pub(super) async fn poll(store: &dyn ObjectStore, path: &Path, lines: usize) -> Result<()> {
+    let mut last = file(store, path).await?;
+    show(store, path, start_of_last(store, &last, lines).await?..last.size).await?;
+    loop {
+        SystemClock.sleep(POLL_INTERVAL).await;
+        let Some(Entry::File(now)) = entry(store, path).await? else { continue };
+        if now.e_tag == last.e_tag {
+            continue;
+        }
+        if now.size <= last.size {
+            write_stderr(&format!("/{path} has been replaced; following the new file\n"));
+            last.size = 0;
+        }
+        show(store, path, last.size..now.size).await?;
+        last = now;
+    }
 }
 
 /// Returns where the last lines of a file begin.
