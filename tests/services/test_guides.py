@@ -25,8 +25,10 @@ def api(rainstorm):
     "page", ["getting-started.md", "guides/materialized-views.md", "guides/replacing-views.md"]
 )
 def test_examples_return_the_rows_shown(api, page):
-    assert examples(page)
-    for script, output in examples(page):
+    # test_results.py submits the script that reads a log.
+    shown = [example for example in examples(page) if "auth.log" not in example[0]]
+    assert shown
+    for script, output in shown:
         assert [" | ".join(map(str, row)) for row in api.sql(script)] == output.splitlines()
 
 

@@ -188,7 +188,7 @@ def test_the_first_example_of_the_readme(rainstorm, postgres):
         INSERT INTO orders (customer_id, amount)
         SELECT 1 + n / 11, 2 FROM generate_series(1, 19) n""")
     example = re.search(
-        r"```sql service\n(.*?)```", (HERE.parents[1] / "README.md").read_text(), re.S
+        r"```sql service\n(CREATE SOURCE.*?)```", (HERE.parents[1] / "README.md").read_text(), re.S
     )[1]
     example = example.replace("5432", str(postgres.port)).replace("'shop'", "'postgres'")
     source, view, change, _ = example.split(";")

@@ -3,8 +3,10 @@
 import json
 import ssl
 import uuid
+import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any, Protocol, runtime_checkable
 from urllib.parse import quote
 
 from .errors import RainstormError, UnavailableError, unknown_outcome
@@ -16,6 +18,13 @@ from .values import Column, Row, columns_of, encoded, row_decoder
 BODY_BYTES_MAX = 16 << 20
 # A master is silent during an upload, so a request gets time to be sent at this rate.
 UPLOAD_BYTES_PER_SECOND = 256_000
+
+
+@runtime_checkable
+class Frame(Protocol):
+    """An Arrow table, or a frame of pandas or Polars."""
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> object: ...
 
 
 @dataclass
@@ -67,7 +76,24 @@ class Client:
     ) -> Result:
         """Sends statements at most once, and returns the whole result of the last."""
         body = self._request(sql, parameters, min_timestamp=min_timestamp, whole_result=True)
+        return self._run(body, "streams", [])
 
+    def arrow(
+        self, sql: str, parameters: Sequence[object] = (), *, min_timestamp: int | None = None
+    ) -> Any:
+        """Like `sql`, but returns a `pyarrow.Table`. The result's warnings become Python's."""
+        from . import frames
+
+        body = self._request(sql, parameters, min_timestamp=min_timestamp, whole_result=True)
+        parts: list[bytes] = []
+        result = self._run(body, "streams?format=arrow", parts)
+        if result.columns and not parts:
+            raise RainstormError("bad_response", "the master has a release before 0.5.0")
+        for warning in result.warnings:
+            warnings.warn(warning, stacklevel=2)
+        return frames.table_of_stream(parts)
+
+    def _run(self, body: bytes, route: str, arrow_parts: list[bytes]) -> Result:
         def attempt() -> Result:
             is_sent = False
             try:
@@ -75,7 +101,7 @@ class Client:
                     # Only a master that reaches the leader answers this, and it can be repeated.
                     connection.request("session", None, {}).read()
                     is_sent = True
-                    return collect(connection.events(body))
+                    return collect(connection.events(body, route=route), arrow_parts)
             except UnavailableError as error:
                 if is_sent:
                     raise unknown_outcome(error) from error
@@ -84,12 +110,45 @@ class Client:
         return self._masters.retry(attempt)
 
     def post(
-        self, table: str, rows: Iterable[Mapping[str, object]], *, key: str | None = None
+        self,
+        table: str,
+        rows: Iterable[Mapping[str, object]] | Frame,
+        *,
+        key: str | None = None,
+        in_parts: bool = False,
     ) -> Posted:
-        """Stores all rows or none. Retries have the same idempotency key, by default a new one."""
-        body = body_of("\n".join(json.dumps(encoded(row), ensure_ascii=False) for row in rows))
-        route = f"tables/{quote(table, safe='')}/rows"
+        """Stores all rows or none. Retries have the same idempotency key, by default a new one.
+
+        With `in_parts`, a frame beyond the size of one request is stored by several. If one fails,
+        the earlier ones stay, and repeating the call with the same `key` stores only the others.
+        """
         key = str(uuid.uuid4()) if key is None else key
+        if not isinstance(rows, Frame):
+            lines = (json.dumps(encoded(row), ensure_ascii=False) for row in rows)
+            return self._post(table, body_of("\n".join(lines)), key)
+        from . import frames
+
+        bodies = frames.bodies(frames.table_of_frame(rows), BODY_BYTES_MAX)
+        first = next(bodies)
+        if not in_parts and next(bodies, None):
+            message = "the frame exceeds the 16 MiB of one request; pass in_parts=True"
+            raise RainstormError("too_large", message)
+        parts = [self._post(table, first, key)]
+        for number, body in enumerate(bodies, 2):
+            try:
+                parts.append(self._post(table, body, f"{key}/{number}"))
+            except RainstormError as error:
+                raise unknown_outcome(error, key) from error
+        return Posted(
+            rows=sum(part.rows for part in parts),
+            repeated=all(part.repeated for part in parts),
+            timestamp=parts[-1].timestamp,
+            ignored_keys=parts[0].ignored_keys,
+            warnings=[warning for part in parts for warning in part.warnings],
+        )
+
+    def _post(self, table: str, body: bytes, key: str) -> Posted:
+        route = f"tables/{quote(table, safe='')}/rows"
         unanswered = 0
 
         def attempt() -> Posted:
@@ -154,7 +213,7 @@ def is_refusal(error: RainstormError) -> bool:
     )
 
 
-def collect(events: Iterable[Event]) -> Result:
+def collect(events: Iterable[Event], arrow_parts: list[bytes]) -> Result:
     result = Result()
     for event in events:
         match event.name:
@@ -166,6 +225,8 @@ def collect(events: Iterable[Event]) -> Result:
                 result.columns = columns_of(event.data["columns"])
             case "rows":
                 result.rows.extend(map(row_decoder(result.columns), event.data))
+            case "arrow":
+                arrow_parts.append(event.data)
             case "message":
                 result.messages.append(event.data["message"])
             case "warning":

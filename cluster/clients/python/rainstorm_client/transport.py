@@ -44,18 +44,21 @@ class Connection:
             raise refusal(response)
         return response
 
-    def events(self, body: bytes, position: str | None = None) -> Iterator[Event]:
+    def events(
+        self, body: bytes, position: str | None = None, route: str = "streams"
+    ) -> Iterator[Event]:
         """Yields the events of a statement. It fails unless the stream is complete."""
         fields: dict[str, str] = {}
-        with self.request(
-            "streams", body, {"Last-Event-ID": position} if position else {}
-        ) as lines:
+        with self.request(route, body, {"Last-Event-ID": position} if position else {}) as lines:
             while (line := lines.readline()).endswith(b"\n"):
                 if text := line.rstrip(b"\r\n").decode():
                     name, _, value = text.partition(": ")
                     fields[name] = value
                     continue
                 data = json.loads(fields.get("data", "null"))
+                if fields.get("event") == "arrow":
+                    # That many bytes of an Arrow stream follow.
+                    data = lines.read(data)
                 event = Event(
                     fields.get("event"), data, fields.get("position"), fields.get("id", "")
                 )
