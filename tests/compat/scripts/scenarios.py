@@ -529,6 +529,41 @@ class Definitions(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in definitions.TABLES}
 
 
+class Results(Scenario):
+    """Directories whose commit logs record their contents, and a table with a pattern."""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.put("/logs/a.log", "Mar  2 09:00:01 gate sshd[7]: first\n")
+        cluster.write("input/b.log", "Mar  3 09:00:01 gate cron: second\n")
+        cluster.sql("""
+            CREATE TABLE log
+            WITH ('path' = 'sdfs:///logs', 'pattern' = 'syslog', 'raw.year' = '2024');
+            CREATE TABLE upserts (version STRING PRIMARY KEY NOT ENFORCED, n DECIMAL(5, 2)) WITH (
+              'connector' = 'filesystem', 'path' = 'sdfs:///upserts', 'format' = 'csv',
+              'csv.field-delimiter' = ';', 'changelog.column' = 'op', 'changelog.mode' = 'upsert');
+            CREATE TABLE parts (n SMALLINT, code STRING) PARTITIONED BY (code)
+            WITH ('connector' = 'filesystem', 'path' = 'sdfs:///parts', 'format' = 'json');
+            INSERT INTO upserts VALUES ('1.1', 3), ('1.10', 4);
+            INSERT INTO upserts VALUES ('1.1', 5);
+            INSERT INTO parts VALUES (1, '1.10')""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        paths = ["upserts", "parts"]
+        columns = {f"columns of {name}": query(f"DESCRIBE 'sdfs:///{name}'") for name in paths}
+        return columns | self.final_checks()
+
+    def commands(self) -> list[Command]:
+        rows = "INSERT INTO upserts VALUES ('1.10', 6); INSERT INTO parts VALUES (2, '1.1')"
+        return [["sql", "-c", rows], ["fs", "put", "input/b.log", "/logs/"]]
+
+    def final_checks(self) -> dict[str, Command]:
+        return {
+            "upserts": query("SELECT * FROM TABLE(CURRENT_ROWS('sdfs:///upserts'))"),
+            "parts": query("SELECT * FROM 'sdfs:///parts'"),
+            "log": query("SELECT * FROM log"),
+        }
+
+
 class Purges(Scenario):
     """A leader that was killed after DROP TABLE … PURGE had changed the catalog."""
 
@@ -1175,6 +1210,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         CorrectedViews("corrected_views"),
         ViewsCorrectedIn5("orders_and_errors"),
         UpdatingWindows("updating_windows"),
+        Results("results"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),
