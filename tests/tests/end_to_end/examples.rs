@@ -20,15 +20,23 @@ pub(crate) fn trials() -> Vec<Trial> {
 async fn runs_twice(path: std::path::PathBuf) -> Result<(), Failed> {
     let cluster = Cluster::new(program);
     let file = path.to_str().expect("a path of plain characters");
-    let first = cluster.run(["run", file]).await.success()?;
+    let text = std::fs::read_to_string(&path)?;
+    let run = async || {
+        let printed = cluster.run(["run", file]).await.success()?;
+        match text.lines().find_map(|line| line.strip_prefix("--   rainstorm fs cat ")) {
+            Some(result) => cluster.run(["fs", "cat", result]).await.success(),
+            None => Ok(printed),
+        }
+    };
+    let first = run().await?;
     if first.trim().is_empty() {
         return Err("the example prints nothing".into());
     }
-    if let Some((_, said)) = std::fs::read_to_string(&path)?.split_once("-- It prints:\n") {
+    if let Some((_, said)) = text.split_once("-- It prints:\n") {
         let lines = said.split_inclusive('\n').map(|line| line.strip_prefix("-- ").unwrap_or(line));
         expect_equal(&first, &lines.collect::<String>())?;
     }
-    let second = cluster.run(["run", file]).await.success()?;
+    let second = run().await?;
     expect_equal(&cells(&second), &cells(&first))
 }
 

@@ -5,6 +5,8 @@
 //!
 //! An `sql plan` block is planned but not run. It sees the definitions of all earlier blocks; an
 //! `sql` block sees only those of earlier `sql` blocks.
+//!
+//! A page is checked in each dialect, without the blocks that name another, such as `sql default`.
 
 use std::path::Path;
 
@@ -14,7 +16,7 @@ use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::TimelineUse;
 use rainstorm_testing::Cluster;
 
-use super::markdown::{Example, Page};
+use super::markdown::{DIALECTS, Example, Page};
 use super::{files_under, report, root, with_planner};
 use crate::program::program;
 
@@ -25,24 +27,38 @@ const SEPARATOR_HEADER: &str = "end_of_example";
 const SEPARATOR_LINES: usize = 3;
 
 pub(super) async fn check(page: &Page) -> Result<(), Failed> {
-    let mut examples = page.examples()?;
+    for dialect in DIALECTS {
+        let mut examples = page.examples()?;
+        examples.retain(|example| example.dialect.is_none_or(|only| only == dialect));
+        check_in(dialect, page, examples).await.map_err(|failed| {
+            format!("in the dialect {dialect}: {}", failed.message().unwrap_or_default())
+        })?;
+    }
+    Ok(())
+}
+
+async fn check_in(dialect: &str, page: &Page, mut examples: Vec<Example>) -> Result<(), Failed> {
     let cluster = Cluster::new(program);
     if examples.iter().any(|example| !example.runs) {
-        plan(page, &examples, cluster.here())?;
+        plan(dialect, page, &examples, cluster.here())?;
     }
     examples.retain(|example| example.runs);
     if examples.is_empty() {
         return Ok(());
     }
     copy_sql_examples(cluster.here())?;
-    let printed = cluster.script(&script(&examples), &[]).await?;
+    let printed = cluster.script(&script(&examples), &["--dialect", dialect]).await?;
     compare(page, &examples, &printed)
 }
 
-fn plan(page: &Page, examples: &[Example], directory: &Path) -> Result<(), String> {
+fn plan(dialect: &str, page: &Page, examples: &[Example], directory: &Path) -> Result<(), String> {
     with_planner(|planner| {
         let mut session = Session::default();
         session.settings.use_timeline(TimelineUse::Writes);
+        let text = format!("SET 'table.sql-dialect' = '{dialect}'");
+        planner
+            .plan(&mut session, &Script { text, ..Script::default() })
+            .map_err(|errors| errors.to_string())?;
         for example in examples {
             let script = Script {
                 text: example.sql.clone(),

@@ -10,6 +10,7 @@ use super::root;
 /// Fences whose content is not run. Any other fence is an error, so that a typo cannot turn an
 /// example off.
 const PLAIN_FENCES: &[&str] = &[
+    "console",
     "csv",
     "ini",
     "jinja",
@@ -23,6 +24,9 @@ const PLAIN_FENCES: &[&str] = &[
     "typescript",
     "yaml",
 ];
+
+/// The dialects in which an example must work, unless its fence names one.
+pub(super) const DIALECTS: [&str; 2] = ["default", "postgres"];
 
 /// A Markdown file, split into fenced blocks and prose.
 pub(super) struct Page {
@@ -51,6 +55,8 @@ pub(super) struct Example {
     pub(super) sql: String,
     /// False for `sql plan`.
     pub(super) runs: bool,
+    /// The only dialect in which it works, as in `sql default`.
+    pub(super) dialect: Option<&'static str>,
     /// The `output` block that follows it.
     pub(super) output: Option<String>,
 }
@@ -101,10 +107,19 @@ impl Page {
         let mut previous = "";
         for Block { line, info, text, is_adjacent } in &self.blocks {
             let place = self.place(*line);
-            match (info.as_str(), examples.last_mut()) {
+            let marked =
+                |dialect| Some((info.strip_suffix(dialect)?.strip_suffix(' ')?, Some(dialect)));
+            let (kind, dialect) = DIALECTS.into_iter().find_map(marked).unwrap_or((info, None));
+            match (kind, examples.last_mut()) {
                 ("sql" | "sql plan", _) => {
-                    let (line, sql, runs) = (*line, text.clone(), info == "sql");
-                    examples.push(Example { line, sql, runs, output: None });
+                    let runs = kind == "sql";
+                    examples.push(Example {
+                        line: *line,
+                        sql: text.clone(),
+                        runs,
+                        dialect,
+                        output: None,
+                    });
                 }
                 ("output", Some(example)) if *is_adjacent && previous == "sql" => {
                     example.output = Some(text.clone());
@@ -120,7 +135,7 @@ impl Page {
                     ));
                 }
             }
-            previous = info.as_str();
+            previous = kind;
         }
         Ok(examples)
     }
