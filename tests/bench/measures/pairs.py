@@ -20,6 +20,11 @@ def time_ratio(first: Usage, second: Usage) -> float:
     return first.seconds / second.seconds
 
 
+def cpu_ratio(first: Usage, second: Usage) -> float:
+    # A tiny input can take less than one tick of the CPU clock.
+    return first.cpu_seconds / max(second.cpu_seconds, 0.01)
+
+
 def in_turns(
     options: Options,
     case: str,

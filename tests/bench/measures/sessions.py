@@ -7,10 +7,9 @@ import duckdb
 
 from ..engines import duckdb as peer
 from ..engines.rainstorm import Runner
-from ..process import Usage
 from ..queries import BLACKHOLE, Query
 from ..results import Figure
-from .pairs import in_turns
+from .pairs import cpu_ratio, in_turns
 
 # Each visitor has a click about every 1,000 seconds, so most sessions have one row.
 GENERATE = """
@@ -54,11 +53,6 @@ CASES = {
         f"SELECT k, ts, v FROM clicks QUALIFY v > 700 AND LAG(v) {BY_TIME} < 300",
     ),
 }
-
-
-def cpu_ratio(first: Usage, second: Usage) -> float:
-    # A tiny input can take less than one tick of the CPU clock.
-    return first.cpu_seconds / max(second.cpu_seconds, 0.01)
 
 
 def measure(rainstorm: Runner) -> Iterator[Figure]:
