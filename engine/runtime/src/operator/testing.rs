@@ -23,6 +23,7 @@ use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::graph::{AggregateCall, OperatorNode, OperatorSpec};
 use rainstorm_core::hash::{hash_columns, key_group, key_groups_of};
 use rainstorm_core::memory::{MemoryBudget, SpillDisk};
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{TimestampMs, Watermark};
 
 use super::failures::Failures;
@@ -150,6 +151,8 @@ pub(crate) struct Harness {
     /// The output of earlier calls, which a task would have passed on.
     emitted: Vec<Batch>,
     most_rows_at_once: usize,
+    /// The version of its job.
+    pub(crate) semantics: SemanticsVersion,
 }
 
 impl Harness {
@@ -201,6 +204,7 @@ impl Harness {
             saved,
             emitted: Vec::new(),
             most_rows_at_once: 0,
+            semantics: SemanticsVersion::CURRENT,
         }
     }
 
@@ -289,6 +293,10 @@ impl Harness {
         &mut self.output.failures
     }
 
+    pub(crate) fn node(&self) -> &OperatorNode {
+        &self.node
+    }
+
     /// Returns the operator.
     pub(crate) fn operator(&mut self) -> &mut dyn Operator {
         self.operator.as_mut()
@@ -297,7 +305,8 @@ impl Harness {
     /// Flushes, as before a barrier, and returns the state.
     pub(crate) fn snapshot(&mut self) -> Vec<StateTable> {
         self.flush();
-        let mut writer = StateWriter::new(self.context.subtask, None);
+        let mut writer =
+            StateWriter::new(self.context.subtask, None).with_semantics(Some(self.semantics));
         self.operator.snapshot(&mut writer).unwrap();
         self.saved.retain(|table| table.kind != StateKind::Full);
         for mut delta in writer.take_spilled().0 {

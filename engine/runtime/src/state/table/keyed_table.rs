@@ -7,7 +7,7 @@ use rainstorm_core::Result;
 use rainstorm_core::hash::{hash_columns, key_group};
 use rainstorm_core::time::TimestampMs;
 
-use super::slots::ChangedSlots;
+use super::slots::{ChangedSlots, SlotSet};
 use super::ttl::{Ttl, take_times, with_times, without_times};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
@@ -198,8 +198,22 @@ impl KeyedTable {
     pub(crate) fn save(
         &self,
         ids: &[u32],
+        rows: RecordBatch,
+        key_groups: Vec<u16>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
+        self.save_in_slots(ids, rows, key_groups, slots, writer)
+    }
+
+    /// Like [`save`](Self::save), with a slot for each row. A slot that is no id must be
+    /// [deleted](Self::delete) by the caller.
+    pub(crate) fn save_in_slots(
+        &self,
+        ids: &[u32],
         mut rows: RecordBatch,
         key_groups: Vec<u16>,
+        slots: Vec<u64>,
         writer: &mut StateWriter,
     ) -> Result<()> {
         if self.ttl.is_some() {
@@ -207,8 +221,12 @@ impl KeyedTable {
         } else {
             rows = without_times(rows)?;
         }
-        let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
         writer.delta(self.name, self.version, rows, key_groups, slots)
+    }
+
+    /// Writes tombstones for slots that are no ids.
+    pub(crate) fn delete(&self, slots: &SlotSet, writer: &mut StateWriter) -> Result<()> {
+        writer.tombstones(self.name, self.version, slots)
     }
 
     /// Takes an empty snapshot, deleting all saved rows.

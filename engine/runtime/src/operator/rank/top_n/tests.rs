@@ -228,3 +228,39 @@ fn the_first_rows_of_a_window_come_once_when_it_is_over_and_cost_nothing_after()
             .all(|table| ["passed", "fired times"].contains(&table.name.as_str()))
     );
 }
+
+fn numbered_rows(sign: char, key: &str, values: impl Iterator<Item = usize>) -> String {
+    values.map(|value| format!("{sign} {key} {value} ~\n")).collect::<Vec<_>>().concat()
+}
+
+#[test]
+fn a_snapshot_writes_only_the_changed_rows_of_a_large_group() {
+    let mut test = top(spec(RETRACT));
+    test.rows(&numbered_rows('+', "a", 0..1000));
+    assert_eq!(test.delta_rows(), 1000);
+    test.rows("+ a 5 ~\n - a 999 ~\n + a 2000 ~\n + a 3000 ~\n - a 3000 ~");
+    assert_eq!(test.delta_rows(), 2);
+    assert_eq!(test.delta_rows(), 0);
+    let state = test.snapshot();
+    assert_eq!(state.iter().map(|table| table.rows.num_rows()).sum::<usize>(), 1000);
+
+    // The id of the emptied group is given to another.
+    test.rows(&numbered_rows('-', "a", (0..999).chain([5, 2000])));
+    test.flush();
+    test.rows("+ b 1 ~");
+    let state = test.snapshot();
+    assert_eq!(state.iter().map(|table| table.rows.num_rows()).sum::<usize>(), 1);
+}
+
+#[test]
+fn large_groups_are_restored_from_their_changed_rows() {
+    let line = |sign, nth: usize| format!("{sign} k{} {} ~", nth % 2, nth * 7919 % 701);
+    let mut lines: Vec<String> = (0..1500).map(|nth| line('+', nth)).collect();
+    lines.extend((0..1500).filter(|nth| nth % 50 > 1).map(|nth| line('-', nth)));
+    let stays: Vec<_> = (0..1500).filter(|nth| nth % 50 <= 1).map(|nth| line('+', nth)).collect();
+    let all = || top(TopNSpec { last: 25, ..spec(RETRACT) });
+    let expected = run_in_pieces(all(), &stays, &[(stays.len(), 2)]);
+    assert_eq!(expected.len(), 50);
+    let pieces = [(200, 0), (3, 0), (40, 2), (9, 0), (1, 0), (30, 1)];
+    assert_eq!(run_in_pieces(all(), &lines, &pieces), expected);
+}

@@ -1,30 +1,29 @@
 //! The sorted rows of each key: the state of Top-N, `OVER` and changelog sessions.
 
 mod row_format;
+mod saved;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
-use arrow::datatypes::{Int32Type, SchemaRef};
-use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::SchemaRef;
 use rainstorm_core::graph::SortKey;
 use rainstorm_core::hash::hash_columns;
 use rainstorm_core::time::TimestampMs;
-use rainstorm_core::{Error, Result, work};
+use rainstorm_core::{Result, work};
 
 use self::row_format::RowFormat;
+use self::saved::LargeGroups;
+use crate::state::Counts;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::ranked::{RankedRow, RankedRows, RowBytes};
 use crate::state::spill::layout::{SpillLayout, TableLayout};
-use crate::state::table::columns::with_column;
 use crate::state::table::keyed_table::KeyedTable;
-use crate::state::{Counts, StateReader, StateWriter};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
-const COPIES: &str = "__copies";
 
 /// How rows are partitioned into groups and sorted within them.
 pub(crate) struct Order<'a> {
@@ -47,6 +46,7 @@ pub(crate) struct OrderedGroups {
     /// The heap memory of `groups`, excluding `bytes`.
     groups_bytes: usize,
     bytes: RowBytes,
+    large: LargeGroups,
     key_group_count: u16,
     hashes: Vec<u64>,
     buffer: Vec<u8>,
@@ -75,6 +75,7 @@ impl OrderedGroups {
             groups: Pages::default(),
             groups_bytes: 0,
             bytes: RowBytes::default(),
+            large: LargeGroups::default(),
             key_group_count,
             hashes: Vec::new(),
             buffer: Vec::new(),
@@ -223,6 +224,15 @@ impl OrderedGroups {
         self.groups[id as usize].around(&self.bytes, self.bytes.get(place))
     }
 
+    /// Returns the rows of a group from the first whose [sort key](Self::order_of) is at least `order`.
+    pub(crate) fn rows_from(
+        &self,
+        id: u32,
+        order: &[u8],
+    ) -> impl Iterator<Item = &RankedRow> + use<'_> {
+        self.groups[id as usize].around(&self.bytes, order).1
+    }
+
     /// Removes one copy of the last row of a group.
     pub(crate) fn pop(&mut self, id: u32) {
         self.table.mark(&[id]);
@@ -245,6 +255,7 @@ impl OrderedGroups {
         for id in ids {
             if self.groups[id as usize].is_empty() {
                 self.table.free(id);
+                self.large.remove(id);
             }
         }
         if self.bytes.has_gaps() {
@@ -276,72 +287,6 @@ impl OrderedGroups {
             self.groups_bytes -= group.memory_bytes();
         }
         self.tidy(old.into_iter());
-    }
-
-    /// Takes an empty snapshot, deleting all saved rows.
-    pub(crate) fn write_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
-        self.table.save_nothing(writer)
-    }
-
-    /// Writes the rows of the groups that have changed.
-    pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
-        let (mut ids, mut places, mut copies) = (Vec::new(), Vec::new(), Vec::new());
-        let live = self.table.take_changes(writer)?;
-        // Without keys there is a group before the first row.
-        let live = live.into_iter().filter(|id| (*id as usize) < self.groups.len());
-        for id in live {
-            self.groups[id as usize].visit(|row| {
-                ids.push(id);
-                places.push(row.place);
-                copies.push(row.copies);
-                true
-            });
-            if ids.len() >= TARGET_BATCH_ROWS {
-                self.write_some(&ids, &places, std::mem::take(&mut copies), writer)?;
-                ids.clear();
-                places.clear();
-            }
-        }
-        if ids.is_empty() { Ok(()) } else { self.write_some(&ids, &places, copies, writer) }
-    }
-
-    fn write_some(
-        &self,
-        ids: &[u32],
-        places: &[ArenaRef],
-        copies: Vec<i32>,
-        writer: &mut StateWriter,
-    ) -> Result<()> {
-        let rows =
-            with_column(self.decode(ids, places)?, COPIES, Arc::new(Int32Array::from(copies)))?;
-        self.table.save(ids, rows, self.table.key_groups(ids, self.key_group_count), writer)
-    }
-
-    /// Restores the rows, and returns the non-empty groups.
-    pub(crate) fn restore(&mut self, state: &StateReader) -> Result<Vec<u32>> {
-        let mismatch = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
-        let mut groups = Vec::new();
-        for (times, rows) in self.table.saved(state)? {
-            let columns = self.schema.fields().len();
-            let copies = rows.columns().get(columns);
-            let Some(copies) = copies.and_then(|copies| copies.as_primitive_opt::<Int32Type>())
-            else {
-                return Err(mismatch(format!("{} columns", rows.num_columns())));
-            };
-            let own = rows.columns()[..columns].to_vec();
-            let own = record_batch(self.schema.clone(), own, rows.num_rows())
-                .map_err(|error| mismatch(error.to_string()))?;
-            let ids = self.intern(&own)?;
-            self.format.encode(&own, None)?;
-            self.table.restore_times(&ids, times.as_ref());
-            for (row, id) in ids.iter().enumerate() {
-                self.add(*id, row, copies.value(row));
-            }
-            groups.extend(ids);
-        }
-        groups.sort_unstable();
-        groups.dedup();
-        Ok(groups)
     }
 
     /// Returns an estimate of the memory in use, in bytes.

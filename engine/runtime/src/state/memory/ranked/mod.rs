@@ -1,5 +1,9 @@
 //! Sorted multisets of rows, encoded as byte strings that compare like the rows.
 
+mod saved;
+
+pub(crate) use self::saved::RowChanges;
+use self::saved::{SavedRows, UNSAVED};
 use super::pages::{ArenaRef, ByteArena};
 
 /// A sorted run with more rows than this is split.
@@ -13,6 +17,8 @@ pub(crate) struct RankedRow {
     pub(crate) place: ArenaRef,
     /// Insertions minus retractions; negative if a retraction arrived before its insertion.
     pub(crate) copies: i32,
+    /// Its number in checkpoints, if its group is [saved by row](saved).
+    pub(crate) number: u32,
 }
 
 /// The arena for the encoded rows of all groups.
@@ -30,7 +36,7 @@ impl RowBytes {
     }
 
     fn put(&mut self, row: &[u8], copies: i32) -> RankedRow {
-        RankedRow { place: self.arena.push(row), copies }
+        RankedRow { place: self.arena.push(row), copies, number: UNSAVED }
     }
 
     /// Marks the bytes of a row as garbage.
@@ -62,6 +68,9 @@ impl RowBytes {
                 RankedRows::Many(many) => &mut many.runs.iter_mut().flatten(),
             };
             rows.for_each(|row| row.place = compacted.arena.push(self.get(row.place)));
+            if let RankedRows::Many(many) = group {
+                many.list_unsaved();
+            }
         }
         compacted
     }
@@ -89,6 +98,8 @@ pub(crate) struct ManyRows {
     rows: usize,
     /// The sum of their multiplicities.
     copies: i64,
+    /// Present while the last snapshot has numbered the rows.
+    saved: Option<Box<SavedRows>>,
 }
 
 impl RankedRows {
@@ -155,8 +166,8 @@ impl RankedRows {
                 added
             }
             Self::One(one) => {
-                let mut many =
-                    ManyRows { runs: vec![vec![*one]], rows: 1, copies: one.copies.into() };
+                let runs = vec![vec![*one]];
+                let mut many = ManyRows { runs, rows: 1, copies: one.copies.into(), saved: None };
                 let added = many.add(bytes, row, copies);
                 *self = Self::Many(Box::new(many));
                 added
@@ -179,6 +190,7 @@ impl RankedRows {
             Self::Many(many) => {
                 many.copies -= 1;
                 let Some(row) = many.runs.last_mut().and_then(|run| run.last_mut()) else { return };
+                SavedRows::note_change(&mut many.saved, row, many.rows);
                 row
             }
         };
@@ -243,6 +255,7 @@ impl RankedRows {
                 size_of::<ManyRows>()
                     + size_of::<Vec<RankedRow>>()
                     + many.rows.max(2) * size_of::<RankedRow>() * 3 / 2
+                    + many.saved.as_ref().map_or(0, |saved| saved.memory_bytes())
             }
         }
     }
@@ -264,6 +277,7 @@ impl ManyRows {
         match place {
             Ok(index) => {
                 run[index].copies += copies;
+                SavedRows::note_change(&mut self.saved, &mut run[index], self.rows);
                 let added = run[index];
                 if added.copies == 0 {
                     bytes.release(run.remove(index).place);
@@ -275,7 +289,8 @@ impl ManyRows {
                 added
             }
             Err(index) => {
-                let added = bytes.put(row, copies);
+                let mut added = bytes.put(row, copies);
+                SavedRows::note_change(&mut self.saved, &mut added, self.rows);
                 run.insert(index, added);
                 self.rows += 1;
                 if run.len() > RUN_ROWS_MAX {
