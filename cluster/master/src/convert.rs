@@ -10,6 +10,7 @@ use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::{Deployment, Failure, StatePlace, WorkerId, WorkerMessage, WorkerSnapshot};
 use rainstorm_proto::current::master::report_request::Report;
 use rainstorm_proto::current::master::{FailedReport, FailureKind, Progress, SnapshotReport};
+use rainstorm_proto::current::worker::DeployRequest;
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
@@ -27,7 +28,7 @@ pub(crate) fn deploy_request(
     deployment: &Deployment,
     peers: &BTreeMap<WorkerId, String>,
     state_directory: &str,
-) -> Result<wire::DeployRequest> {
+) -> Result<DeployRequest> {
     let here = |task: &TaskId| deployment.placement.get(task) == Some(worker);
     let placement = |(task, worker): (&TaskId, &WorkerId)| wire::Placement {
         task: Some(task_id(*task)),
@@ -40,7 +41,7 @@ pub(crate) fn deploy_request(
     let splits = deployment.splits.iter().filter(|(task, _)| here(task));
     let mut graph = encode_graph(&deployment.graph.0)?;
     graph.settings.get_or_insert_default().is_view = is_view;
-    Ok(wire::DeployRequest {
+    Ok(DeployRequest {
         attempt: Some(attempt),
         graph: Some(graph),
         tasks: deployment.placement.iter().map(placement).collect(),
@@ -56,6 +57,7 @@ pub(crate) fn deploy_request(
         writes_as: writes_as.as_str().to_owned(),
         known_splits: Vec::new(),
         uses_links: true,
+        semantics_version: None,
     })
 }
 

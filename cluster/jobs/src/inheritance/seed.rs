@@ -163,7 +163,7 @@ fn takeover(old: &OperatorNode, transfer: &Transfer) -> Result<Takeover> {
         Transfer::Whole => {}
         Transfer::Aggregates(calls) => {
             let kept: Vec<_> = calls.iter().flatten().copied().collect();
-            takeover.selections.extend([state_of_aggregates(old, &kept)?]);
+            takeover.selections.extend(state_of_aggregates(old, &kept)?);
             takeover.new_aggregates =
                 (0..calls.len()).filter(|call| calls[*call].is_none()).collect();
         }

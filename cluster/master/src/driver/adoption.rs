@@ -78,6 +78,6 @@ async fn ask(
     attempt: &wire::Attempt,
 ) -> Option<(WorkerId, AdoptReply)> {
     let request = AdoptRequest { attempt: Some(attempt.clone()) };
-    let reply = runner.workers.client(&worker).ok()?.adopt(request).await.ok()?;
+    let reply = runner.workers.current_client(&worker).ok()?.adopt(request).await.ok()?;
     Some((worker, reply.into_inner()))
 }

@@ -8,8 +8,9 @@ use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Attempt, Generation, Result, StageId};
 use rainstorm_jobs::{Adopted, Deployment, Message, WorkerId};
+use rainstorm_proto::current::worker::DeployRequest;
+use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
-use rainstorm_proto::worker::{DeployRequest, StateReference};
 use rainstorm_runtime::state::{TaskList, file};
 use rainstorm_runtime::task::TaskId;
 use tokio::sync::mpsc;
@@ -58,6 +59,7 @@ impl Driver {
         match request {
             Ok(mut request) => {
                 request.known_splits = self.known_splits(deployment);
+                request.semantics_version = Some(self.run.semantics.version.0);
                 let has_results = has_client_task(&worker, deployment);
                 self.command(&worker, Command::Deploy(Box::new(request), has_results));
             }
@@ -88,7 +90,7 @@ impl Driver {
             worker: worker.clone(),
             generation,
             attempt,
-            client: self.runner.workers.client(worker),
+            client: self.runner.workers.current_client(worker),
             notices: self.runner.workers.notices_client(worker),
             results: self.run.results.clone(),
             lost: CancellationToken::new(),

@@ -66,7 +66,7 @@ impl ViewPlan {
         let spec = ViewSpec {
             inputs,
             period_ms: settings.checkpoint_interval.unwrap_or_default().as_millis() as u64,
-            uses_clock: operators().any(|spec| matches!(spec, OperatorSpec::TimeFilter(_))),
+            uses_clock: operators().any(OperatorSpec::compares_with_clock),
         };
         let ManagedSink { relation, has_upserts, is_external } = mark;
         let sink = if is_external { NO_SINK } else { sink };
@@ -143,7 +143,7 @@ fn has_timers(operator: &OperatorSpec) -> bool {
         OperatorSpec::MatchRecognize(spec) => {
             spec.time == PatternTime::Processing && spec.within_ms.is_some()
         }
-        OperatorSpec::TimeFilter(_) => false,
+        other if other.compares_with_clock() => false,
         other => other.facts().follows_clock,
     }
 }

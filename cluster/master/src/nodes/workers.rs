@@ -10,6 +10,7 @@ use rainstorm_membership::{Health, Member, Membership, MembershipRef, Role};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::current::worker::worker_client::WorkerClient as CurrentClient;
 use rainstorm_proto::worker::notices_client::NoticesClient;
 use rainstorm_proto::worker::outbox_client::OutboxClient;
 use rainstorm_proto::worker::worker_client::WorkerClient;
@@ -126,6 +127,16 @@ impl Workers {
     /// A message if the worker is unknown or its address is malformed.
     pub fn client(&self, worker: &WorkerId) -> Result<WorkerClient<Connection>, String> {
         Ok(WorkerClient::new(self.connection(worker)?)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    /// Like [`client`](Self::client), with the messages of this release.
+    pub(crate) fn current_client(
+        &self,
+        worker: &WorkerId,
+    ) -> Result<CurrentClient<Connection>, String> {
+        Ok(CurrentClient::new(self.connection(worker)?)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES))
     }

@@ -201,7 +201,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(current_worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.current.clone().map(timeline_service))
-        .add_optional_service(parts.worker.as_ref().map(Worker::service))
+        .add_optional_service(parts.worker.as_ref().map(Worker::current_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
     let stopped = stop.cancelled_owned();

@@ -10,8 +10,10 @@ use rainstorm_core::connector::{Split, SplitState};
 use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
 use rainstorm_core::hash::key_groups_of;
 use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::{Error, JobId, OperatorId, Result, StageId};
 use rainstorm_jobs::codec::decode_graph;
+use rainstorm_proto::current::worker::DeployRequest;
 use rainstorm_proto::worker as proto;
 use rainstorm_runtime::state::StateSpool;
 use rainstorm_runtime::state::file::Selection;
@@ -59,7 +61,7 @@ pub(crate) struct Outgoing {
 /// `Invalid` if the request is inconsistent.
 pub(crate) fn build(
     id: AttemptId,
-    request: proto::DeployRequest,
+    request: DeployRequest,
     config: &WorkerConfig,
 ) -> Result<Deployment> {
     let graph = request.graph.as_ref().ok_or_else(|| invalid("no graph"))?;
@@ -69,8 +71,8 @@ pub(crate) fn build(
     if !request.uses_links && !placement.is_alone() {
         return Err(invalid("the leader still knows a node of release 0.2; restart the leader"));
     }
-    let sources =
-        Arc::new(local_sources(&graph, &placement, request.known_splits)?.for_view(is_view));
+    let sources = local_sources(&graph, &placement, request.known_splits)?.for_view(is_view);
+    let sources = Arc::new(sources.with_semantics(request.semantics_version.map(SemanticsVersion)));
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let state = download(&graph, &placement, request.state, config, Arc::clone(&memory));
     let splits = splits_by_task(&request.splits);
@@ -167,7 +169,7 @@ struct Placement {
 }
 
 impl Placement {
-    fn new(graph: &JobGraph, request: &proto::DeployRequest, here: &str) -> Result<Self> {
+    fn new(graph: &JobGraph, request: &DeployRequest, here: &str) -> Result<Self> {
         let workers: HashMap<&str, Peer> = request
             .workers
             .iter()

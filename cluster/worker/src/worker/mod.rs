@@ -1,6 +1,7 @@
 //! The worker and its gRPC service.
 
 mod publishing;
+mod released;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use rainstorm_core::{JobId, Result};
 use rainstorm_macros::boxed;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::link::Duplex;
+use rainstorm_proto::current::worker::worker_server::WorkerServer as CurrentServer;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker::notices_server::NoticesServer;
 use rainstorm_proto::worker::outbox_server::OutboxServer;
@@ -41,6 +43,15 @@ impl Worker {
     #[must_use]
     pub fn service(&self) -> WorkerServer<Self> {
         WorkerServer::new(self.clone())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Like [`service`](Self::service), with the messages of this release.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_service(&self) -> CurrentServer<Self> {
+        CurrentServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }

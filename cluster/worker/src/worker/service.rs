@@ -7,8 +7,8 @@ use futures::Stream;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
+use rainstorm_proto::current::worker::{DeployRequest, worker_server};
 use rainstorm_proto::worker as proto;
-use rainstorm_proto::worker::worker_server;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
@@ -39,7 +39,7 @@ impl worker_server::Worker for Worker {
 
     async fn deploy(
         &self,
-        request: Request<proto::DeployRequest>,
+        request: Request<DeployRequest>,
     ) -> Result<Response<proto::DeployReply>, Status> {
         let request = request.into_inner();
         let id = AttemptId::from_wire(request.attempt.as_ref())?;

@@ -6,13 +6,15 @@ use arrow::array::{ArrayRef, AsArray as _, Int8Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{Int32Type, SchemaRef};
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::graph::{
-    AggregateCall, ChangelogMode, OperatorNode, OperatorSpec, WindowAggregateSpec,
+    AggregateCall, ChangelogMode, CollectErrorsSpec, OperatorNode, OperatorSpec,
+    WindowAggregateSpec,
 };
 use rainstorm_core::{Error, Result};
 
 use super::aggregate::accumulators::column;
 use super::aggregate::call::Aggregate;
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::aggregate::group_aggregate::large_groups::VALUES;
 use super::changelog::collect_errors::CollectErrors;
 use super::window::partial_groups::empty_slice;
 use super::{Operator as _, OperatorContext, Output};
@@ -80,7 +82,7 @@ impl<'a> Aggregation<'a> {
     }
 }
 
-/// Returns the state table of an aggregation, and the columns that it has with only the `kept`
+/// Returns the state tables of an aggregation, and the columns that they have with only the `kept`
 /// aggregates, in their order.
 ///
 /// # Errors
@@ -89,14 +91,15 @@ impl<'a> Aggregation<'a> {
 pub fn state_of_aggregates(
     node: &OperatorNode,
     kept: &[usize],
-) -> Result<(String, ColumnSelection)> {
+) -> Result<Vec<(String, ColumnSelection)>> {
     let aggregation = Aggregation::of(node)?;
     let starts = aggregation.state_starts()?;
     let states = kept.iter().flat_map(|call| starts[*call]..starts[call + 1]);
     // The list of a group's rows depends on all arguments, so it is left out.
     let selection =
         ColumnSelection { columns: (0..starts[0]).chain(states).collect(), rest: usize::MAX };
-    Ok((aggregation.table.to_owned(), selection))
+    let tables = [Some(aggregation.table), aggregation.mode.map(|_| VALUES)];
+    Ok(tables.into_iter().flatten().map(|table| (table.to_owned(), selection.clone())).collect())
 }
 
 /// Looks for the instruction to take over another operator's state. The stored groups then get the state of
@@ -111,27 +114,44 @@ pub(crate) fn begin(state: &mut StateReader, node: &OperatorNode) -> Result<Opti
     Ok(takeover)
 }
 
-/// Returns the results that an aggregation has emitted for the groups in a piece of its state.
-pub(crate) fn results_in(
-    piece: &StateReader,
-    node: &OperatorNode,
-    context: &OperatorContext,
-) -> Result<Vec<Batch>> {
-    let mut output = Output::default();
-    match &node.spec {
-        OperatorSpec::GroupAggregate(spec) => {
-            let mut groups = GroupAggregate::new(spec, node, context)?;
-            groups.restore(piece)?;
-            groups.repeat_results(&mut output)?;
+/// Computes the results that an operator has emitted, from one piece of its state at a time.
+pub(crate) enum Repeater {
+    /// It holds the values of all large groups, since those of one group may be in any piece.
+    Groups(Box<GroupAggregate>),
+    Errors(CollectErrorsSpec),
+}
+
+impl Repeater {
+    /// Prepares for the pieces of `state`.
+    pub(crate) fn new(
+        state: &StateReader,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        match &node.spec {
+            OperatorSpec::GroupAggregate(spec) => {
+                let mut groups = GroupAggregate::new(spec, node, context)?;
+                state.pieces()?.try_for_each(|piece| groups.restore_values(&piece?))?;
+                Ok(Self::Groups(Box::new(groups)))
+            }
+            OperatorSpec::CollectErrors(spec) => Ok(Self::Errors(*spec)),
+            _ => Err(Error::Internal("the operator cannot repeat its results".to_owned())),
         }
-        OperatorSpec::CollectErrors(spec) => {
-            let mut errors = CollectErrors::new(*spec)?;
-            errors.restore(piece)?;
-            errors.repeat_results(&mut output)?;
-        }
-        _ => return Err(Error::Internal("the operator cannot repeat its results".to_owned())),
     }
-    Ok(output.drain().collect())
+
+    /// Returns the results for a piece of state.
+    pub(crate) fn results_in(&mut self, piece: &StateReader) -> Result<Vec<Batch>> {
+        let mut output = Output::default();
+        match self {
+            Self::Groups(groups) => groups.repeat_results(piece, &mut output)?,
+            Self::Errors(spec) => {
+                let mut errors = CollectErrors::new(*spec)?;
+                errors.restore(piece)?;
+                errors.repeat_results(&mut output)?;
+            }
+        }
+        Ok(output.drain().collect())
+    }
 }
 
 /// Returns the input rows in a piece of state, each as often as it is stored.

@@ -91,7 +91,7 @@ impl Node {
         };
         let worker = Worker::new(config, Arc::new(GrpcMaster::new(leader))).expect("a worker");
         let services = rainstorm_net::listen::tuned(Server::builder())
-            .add_service(worker.service())
+            .add_service(worker.current_service())
             .add_service(worker.notices_service())
             .add_service(worker.outbox_service());
         let links = Links {

@@ -9,13 +9,14 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
+use rainstorm_proto::current::worker::DeployRequest;
+use rainstorm_proto::current::worker::worker_client::WorkerClient;
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::notices_client::NoticesClient;
 use rainstorm_proto::worker::results_event::Event;
-use rainstorm_proto::worker::worker_client::WorkerClient;
 use rainstorm_proto::worker::{
-    CancelRequest, CheckpointCommittedRequest, DeployRequest, EndSourcesRequest, ResultsEvent,
-    ResultsRequest, StartRequest, TriggerCheckpointRequest,
+    CancelRequest, CheckpointCommittedRequest, EndSourcesRequest, ResultsEvent, ResultsRequest,
+    StartRequest, TriggerCheckpointRequest,
 };
 use rainstorm_timeline::Timestamp;
 use tokio::sync::mpsc;

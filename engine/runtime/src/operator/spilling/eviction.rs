@@ -169,7 +169,8 @@ impl Spilling {
             }
             Ok(())
         };
-        let carried = state.divert(|name| layout.find(name), take)?;
+        let is_last = |table: usize| layout.tables[table].is_restored_last;
+        let carried = state.divert(|name| layout.find(name), is_last, take)?;
         self.add_runs(overflow.map_or(Ok(Vec::new()), RunWriter::finish)?);
         self.is_overdue = self.spilled.has_due(TimestampMs::MIN);
         self.resident.restore(&carried)?;

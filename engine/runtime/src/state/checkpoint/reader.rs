@@ -66,18 +66,30 @@ impl StateReader {
     }
 
     /// Passes the tables that `choose` maps to a number to `take`, oldest first, each as a reader of
-    /// one piece. Returns a reader of the other tables, which are all in memory.
+    /// one piece. Those whose number `is_last` follow all others. Returns a reader of the other
+    /// tables, which are all in memory.
     pub(crate) fn divert(
         &self,
         choose: impl Fn(&str) -> Option<usize>,
+        is_last: impl Fn(usize) -> bool,
         mut take: impl FnMut(usize, Self) -> Result<()>,
     ) -> Result<Self> {
         let mut rest = Vec::new();
+        let mut has_last = false;
         for table in self.live_tables()? {
             let table = table?;
             match choose(&table.name) {
+                Some(number) if is_last(number) => has_last = true,
                 Some(number) => take(number, self.with_tables(vec![table]))?,
                 None => rest.push(table.of_key_groups(|group| self.key_groups.contains(&group))?),
+            }
+        }
+        if has_last {
+            for table in self.live_tables()? {
+                let table = table?;
+                if let Some(number) = choose(&table.name).filter(|number| is_last(*number)) {
+                    take(number, self.with_tables(vec![table]))?;
+                }
             }
         }
         Ok(self.with_tables(rest))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, UInt64Array};
 use rainstorm_core::batch::size::own_bytes;
 use rainstorm_core::memory::Reservation;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::{OperatorId, Result};
 
 use super::merge::gather;
@@ -26,6 +27,8 @@ pub struct StateWriter {
     hold: Option<Reservation>,
     /// Whether the writer gives up before it fills the budget.
     is_tentative: bool,
+    /// The version of the job's SQL semantics, if it is known.
+    semantics: Option<SemanticsVersion>,
     /// During an eviction, the destination of the tables that are spilled.
     runs: Option<RunWriter>,
     spilled: Vec<SpilledDelta>,
@@ -40,6 +43,17 @@ impl StateWriter {
         Self { subtask: subtask as u32, hold, ..Self::default() }
     }
 
+    /// Sets the version of the job's SQL semantics.
+    pub(crate) fn with_semantics(self, semantics: Option<SemanticsVersion>) -> Self {
+        Self { semantics, ..self }
+    }
+
+    /// Returns whether the snapshot may have the tables that came with a version of SQL semantics.
+    /// A job has that version only if all nodes know it, and earlier releases refuse its checkpoints.
+    pub(crate) fn allows_tables_of(&self, version: SemanticsVersion) -> bool {
+        self.semantics >= Some(version)
+    }
+
     /// Creates a writer that takes an operator's whole state, and spills it.
     pub(crate) fn evicting(runs: RunWriter) -> Self {
         Self { runs: Some(runs), ..Self::default() }
@@ -48,7 +62,8 @@ impl StateWriter {
     /// Creates a writer for a part of this snapshot, to be [appended](Self::append).
     pub(crate) fn beside(&self, is_tentative: bool) -> Result<Self> {
         let hold = self.hold.as_ref().map(|hold| hold.beside(0)).transpose()?;
-        Ok(Self { subtask: self.subtask, hold, is_tentative, ..Self::default() })
+        let Self { subtask, semantics, .. } = *self;
+        Ok(Self { subtask, hold, is_tentative, semantics, ..Self::default() })
     }
 
     pub(crate) fn append(&mut self, other: Self) {

@@ -61,6 +61,8 @@ pub(crate) struct TableLayout {
     pub(crate) due: Option<DueTimes>,
     /// The ports whose rows need the rows of their key in this table.
     pub(super) needed_by: PortSet,
+    /// Whether its rows only add to those of another table, and so must be restored after them.
+    pub(crate) is_restored_last: bool,
 }
 
 impl Debug for TableLayout {
@@ -77,13 +79,27 @@ impl TableLayout {
     ) -> Self {
         let keys: Vec<usize> = keys.into_iter().collect();
         let (partition_by, needed_by) = (keys.clone(), ALL_PORTS);
-        Self { name, version, partition_by, keys, lifetime_ms: None, due: None, needed_by }
+        Self {
+            name,
+            version,
+            partition_by,
+            keys,
+            lifetime_ms: None,
+            due: None,
+            needed_by,
+            is_restored_last: false,
+        }
     }
 
     /// Declares that input on `port` neither reads nor changes the rows in this table, although it
     /// may add others.
     pub(crate) fn ignored_by(self, port: usize) -> Self {
         Self { needed_by: self.needed_by & !(1 << port), ..self }
+    }
+
+    /// See [`is_restored_last`](Self::is_restored_last).
+    pub(crate) fn restored_last(self) -> Self {
+        Self { is_restored_last: true, ..self }
     }
 
     /// Declares that key groups are computed from other columns than the keys.

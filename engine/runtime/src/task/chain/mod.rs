@@ -14,6 +14,7 @@ use std::time::Duration;
 use rainstorm_core::batch::{Batch, views, wide};
 use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 use rainstorm_core::memory::{MemoryBudget, MemoryUsage, generated};
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{OperatorId, Result};
 use rainstorm_functions as function;
@@ -41,6 +42,8 @@ pub(crate) struct Chain {
     now: TimestampMs,
     /// The time of the newest tick, which links that follow ticks see instead of `now`.
     tick: TimestampMs,
+    /// The version of the job's SQL semantics, if it is known.
+    pub(crate) semantics: Option<SemanticsVersion>,
     /// The rest of the current step, and the operator that receives it next. A watermark that an answer
     /// has released lies above it.
     rest: Vec<(Step, usize)>,
@@ -181,7 +184,7 @@ impl Chain {
                 let takeover = operator::takeover::begin(&mut state, node)?;
                 if takeover.as_ref().is_none_or(|takeover| takeover.inputs.is_empty()) {
                     if spool.is_some() && !spills {
-                        state = state.divert(|_| None, |_, _| Ok(()))?;
+                        state = state.divert(|_| None, |_| false, |_, _| Ok(()))?;
                     }
                     operator.restore(&state)?;
                 }
@@ -262,7 +265,7 @@ impl Chain {
     /// Makes the time predicates among its `nodes` follow ticks. Returns whether there are any.
     pub(crate) fn follow_ticks(&mut self, nodes: &[OperatorNode]) -> bool {
         for (link, node) in self.links.iter_mut().zip(nodes) {
-            link.follows_ticks = matches!(node.spec, OperatorSpec::TimeFilter(_));
+            link.follows_ticks = node.spec.compares_with_clock();
         }
         self.links.iter().any(|link| link.follows_ticks)
     }
@@ -434,7 +437,8 @@ impl Chain {
     pub(crate) fn snapshot(&mut self, memory: &Arc<MemoryBudget>) -> Result<TaskSnapshot> {
         let mut snapshot = TaskSnapshot::default();
         for link in &mut self.links {
-            let mut writer = StateWriter::new(self.subtask, Some(memory.hold(link.name, 0)?));
+            let hold = Some(memory.hold(link.name, 0)?);
+            let mut writer = StateWriter::new(self.subtask, hold).with_semantics(self.semantics);
             snapshot.held_bytes += link.operator.memory_bytes();
             link.meter.time(|| link.operator.snapshot(&mut writer))?;
             let (spilled, spilled_bytes) = writer.take_spilled();

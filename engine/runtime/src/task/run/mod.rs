@@ -454,6 +454,7 @@ fn build_chain(
     let unmatched = receivers_of_unmatched(graph, stage, sources);
     let mut chain =
         Chain::build_expecting(&stage.chain, context, state, memory, &unmatched, spool, first)?;
+    chain.semantics = sources.semantics;
     let deleting = graph.receivers_of_deletions();
     chain.expect_deletions(|id| deleting.contains(&id));
     if sources.is_view() {

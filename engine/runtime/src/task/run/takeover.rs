@@ -6,7 +6,7 @@ use rainstorm_core::graph::Stage;
 
 use super::Running;
 use crate::operator::OperatorContext;
-use crate::operator::takeover::{results_in, rows_in};
+use crate::operator::takeover::{Repeater, rows_in};
 use crate::task::chain::Heir;
 
 impl Running {
@@ -23,10 +23,12 @@ impl Running {
             }
             let node = &stage.chain[index];
             self.chain.mute((!takeover.emits).then_some(index));
+            let repeater = takeover.inputs.is_empty().then(|| Repeater::new(&state, node, context));
+            let mut repeater = repeater.transpose()?;
             for piece in state.pieces()? {
                 let piece = piece?;
-                if takeover.inputs.is_empty() {
-                    self.inject(index + 1, 0, results_in(&piece, node, context)?).await?;
+                if let Some(repeater) = &mut repeater {
+                    self.inject(index + 1, 0, repeater.results_in(&piece)?).await?;
                 }
                 for input in &takeover.inputs {
                     let rows = rows_in(&piece, input, &node.inputs[input.port])?;

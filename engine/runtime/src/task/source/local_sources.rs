@@ -7,6 +7,7 @@ use std::time::Duration;
 use rainstorm_core::connector::SourceReader;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
 use rainstorm_core::graph::{JobGraph, SourceSpec};
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::Clock;
 use rainstorm_core::{Epoch, OperatorId, Result, StageId};
@@ -37,6 +38,7 @@ pub struct LocalSources {
     ticked: BTreeSet<OperatorId>,
     triggered: watch::Sender<Triggered>,
     is_view: bool,
+    pub(crate) semantics: Option<SemanticsVersion>,
     /// At most one for each subtask.
     readers: Mutex<Vec<SharedReader>>,
 }
@@ -75,6 +77,7 @@ impl LocalSources {
             ticked: BTreeSet::new(),
             triggered: watch::Sender::default(),
             is_view: false,
+            semantics: None,
             readers: Mutex::default(),
         }
     }
@@ -85,6 +88,13 @@ impl LocalSources {
     #[must_use]
     pub fn for_view(self, is_view: bool) -> Self {
         Self { is_view, ..self }
+    }
+
+    /// Declares the version of the job's SQL semantics, which decides the state tables that it may write.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_semantics(self, semantics: Option<SemanticsVersion>) -> Self {
+        Self { semantics, ..self }
     }
 
     pub(crate) fn is_view(&self) -> bool {

@@ -6,9 +6,10 @@ use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
 use rainstorm_core::{Error, Result};
 
+use super::journal::Journal;
 use super::value_counts::{Occurrences, ValueCounts};
 use super::values::Values;
-use super::{GroupAccumulator, lists, unlist};
+use super::{GroupAccumulator, ValueChanges, ValueLists, lists, unlist};
 
 /// The size of the cache of recent values, which is used once the table is `RECENT_SHARE` times as
 /// large.
@@ -25,6 +26,7 @@ type Recent<T> = Option<(u32, T)>;
 pub(super) struct Distinct<V: Values, C> {
     values: V,
     counts: ValueCounts<V, C>,
+    journal: Journal<V>,
     /// A direct-mapped cache of recent values. Without retractions the counts do not matter, so a
     /// hit can skip the main table, which does not fit in the CPU cache.
     recent: Option<Vec<Recent<V::Owned>>>,
@@ -37,7 +39,7 @@ impl<V: Values, C: Occurrences> Distinct<V, C> {
         let counts = ValueCounts::default();
         let is_cheap = !std::mem::needs_drop::<V::Owned>();
         let recent = (size_of::<C>() == 0 && is_cheap).then(Vec::new);
-        Self { values, counts, recent, inner }
+        Self { values, counts, journal: Journal::default(), recent, inner }
     }
 
     /// Returns the rows with a non-zero weight that miss the cache; `None` if there is no cache.
@@ -76,6 +78,9 @@ impl<V: Values, C: Occurrences> Distinct<V, C> {
             let Some(value) = value.filter(|_| weight != 0) else { return };
             let before = self.counts.add(ids[row], value, i64::from(weight));
             let after = before + i64::from(weight);
+            if C::of(after).count() != before {
+                self.journal.record(ids[row], value, weight.into());
+            }
             if (before > 0) != (after > 0) {
                 rows.push(row as u32);
                 groups.push(ids[row]);
@@ -120,6 +125,7 @@ impl<V: Values, C: Occurrences> GroupAccumulator for Distinct<V, C> {
         self.recent.iter_mut().for_each(Vec::clear);
         for id in ids {
             self.counts.free(*id);
+            self.journal.remove(*id);
         }
         self.inner.free(ids);
     }
@@ -132,10 +138,12 @@ impl<V: Values, C: Occurrences> GroupAccumulator for Distinct<V, C> {
         let (mut found, mut counts, mut lengths) = (Vec::new(), Vec::new(), Vec::new());
         for id in ids {
             let before = found.len();
-            self.counts.of_group(*id).for_each(|(value, count)| {
-                found.push(value);
-                counts.push(count.count());
-            });
+            if !self.journal.is_large(*id) {
+                self.counts.of_group(*id).for_each(|(value, count)| {
+                    found.push(value);
+                    counts.push(count.count());
+                });
+            }
             lengths.push(found.len() - before);
         }
         let values = self.values.array(found.into_iter().map(Some))?;
@@ -145,20 +153,45 @@ impl<V: Values, C: Occurrences> GroupAccumulator for Distinct<V, C> {
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
-        let (values, counts, groups) = unlist(ids, state)?;
-        let counted = &mut self.counts;
-        self.values.each(&[values], |row, value| {
-            if let Some(value) = value.filter(|_| counts.value(row) != 0) {
-                counted.add(groups[row], value, counts.value(row));
-            }
-        })?;
+        self.restore_changes(ids, state)?;
         self.inner.restore(ids, &state[2..])
     }
 
     fn memory_bytes(&self) -> usize {
         self.counts.memory_bytes()
             + self.recent.as_deref().map_or(0, size_of_val)
+            + self.journal.memory_bytes()
             + self.inner.memory_bytes()
+    }
+
+    fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
+        Some(self)
+    }
+}
+
+impl<V: Values, C: Occurrences> ValueLists for Distinct<V, C> {
+    fn take_outdated(&mut self) -> Vec<u32> {
+        self.journal.take_outdated()
+    }
+
+    fn take_changes(&mut self, ids: &[u32]) -> Result<Option<ValueChanges>> {
+        let counts = &self.counts;
+        let all = |id: u32| counts.of_group(id).map(|(value, count)| (value, count.count()));
+        self.journal.take_changes(ids, &self.values, all)
+    }
+
+    fn end_journal(&mut self) {
+        self.journal = Journal::default();
+    }
+
+    fn restore_changes(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        let (values, counts, groups) = unlist(ids, state)?;
+        let counted = &mut self.counts;
+        self.values.each(&[values], |row, value| {
+            if let Some(value) = value.filter(|_| counts.value(row) != 0) {
+                counted.add(groups[row], value, counts.value(row));
+            }
+        })
     }
 }
 

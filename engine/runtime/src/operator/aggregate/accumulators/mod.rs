@@ -8,6 +8,7 @@ mod distinct;
 mod exact_sum;
 mod fallback;
 mod first_last;
+mod journal;
 mod membership;
 mod min_max;
 mod moments;
@@ -47,6 +48,7 @@ use values::{Natives, RowValues, Values};
 use super::call::{Aggregate, Arguments};
 use crate::state::memory::pages::Pages;
 pub(crate) use exact_sum::exact_sum_bytes;
+pub(crate) use journal::{ValueChanges, ValueLists};
 pub(crate) use membership::Membership;
 pub(crate) use window_distinct::WindowDistinct;
 
@@ -80,6 +82,11 @@ pub(crate) trait GroupAccumulator: Send {
 
     /// Returns an estimate of the memory in use, in bytes.
     fn memory_bytes(&self) -> usize;
+
+    /// Returns the stored values, if those of a large group can be saved as changes.
+    fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
+        None
+    }
 }
 
 /// Accumulates the rows that pass `FILTER`. They are gathered first, because a branch per row is

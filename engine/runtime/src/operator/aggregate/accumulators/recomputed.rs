@@ -14,7 +14,7 @@ use rainstorm_core::{Error, Result};
 
 use super::retractable_min_max::RetractableMinMax;
 use super::values::{RowValues, fields};
-use super::{GroupAccumulator, fallback};
+use super::{GroupAccumulator, ValueLists, fallback};
 use crate::operator::aggregate::call::Aggregate;
 
 /// A group with at least this many rows keeps its accumulator, if that is incremental.
@@ -160,5 +160,9 @@ impl GroupAccumulator for Recomputed {
 
     fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes() + self.cached_bytes
+    }
+
+    fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
+        self.rows.value_lists()
     }
 }

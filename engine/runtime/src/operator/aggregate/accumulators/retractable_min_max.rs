@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use arrow::array::ArrayRef;
 use rainstorm_core::Result;
 
+use super::journal::Journal;
 use super::values::Values;
-use super::{GroupAccumulator, lists, unlist};
+use super::{GroupAccumulator, ValueChanges, ValueLists, lists, unlist};
 use crate::state::memory::pages::Pages;
 
 /// The capacity and typical occupancy of a B-tree node. Nodes split in half, and values often
@@ -24,12 +25,19 @@ pub(super) struct RetractableMinMax<V: Values> {
     groups: Pages<BTreeMap<V::Owned, i64>>,
     better: Ordering,
     held_bytes: usize,
+    journal: Journal<V>,
 }
 
 impl<V: Values> RetractableMinMax<V> {
     /// The result is the value that is `better` than all others.
     pub(super) fn new(values: V, better: Ordering) -> Self {
-        Self { values, groups: Pages::default(), better, held_bytes: 0 }
+        Self {
+            values,
+            groups: Pages::default(),
+            better,
+            held_bytes: 0,
+            journal: Journal::default(),
+        }
     }
 
     /// Estimates the size of a tree of `entries`, excluding their heap memory.
@@ -52,11 +60,13 @@ impl<V: Values> RetractableMinMax<V> {
         mut added: impl FnMut(usize, i64),
     ) -> Result<()> {
         let (groups, held_bytes) = (&mut self.groups, &mut self.held_bytes);
+        let journal = &mut self.journal;
         self.values.each(args, |row, value| {
             let (Some(value), weight) = (value, count(row)) else { return };
             if weight == 0 {
                 return;
             }
+            journal.record(ids[row], value, weight);
             let group = &mut groups[ids[row] as usize];
             let before = group.len();
             let known = group.get_mut(value);
@@ -115,6 +125,7 @@ impl<V: Values> GroupAccumulator for RetractableMinMax<V> {
 
     fn free(&mut self, ids: &[u32]) {
         for id in ids {
+            self.journal.remove(*id);
             let tree = std::mem::take(&mut self.groups[*id as usize]);
             self.held_bytes -= Self::tree_bytes(tree.len());
             for value in tree.keys() {
@@ -128,7 +139,10 @@ impl<V: Values> GroupAccumulator for RetractableMinMax<V> {
     }
 
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
-        let groups = || ids.iter().map(|id| &self.groups[*id as usize]);
+        let empty = BTreeMap::new();
+        let saved =
+            |id: &u32| if self.journal.is_large(*id) { &empty } else { &self.groups[*id as usize] };
+        let groups = || ids.iter().map(saved);
         let lengths = groups().map(BTreeMap::len).collect();
         let values = self.values.array(groups().flat_map(BTreeMap::keys).map(Some))?;
         Ok(lists(lengths, values, groups().flat_map(BTreeMap::values).copied().collect()))
@@ -140,6 +154,30 @@ impl<V: Values> GroupAccumulator for RetractableMinMax<V> {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.groups.memory_bytes() + self.held_bytes
+        self.groups.memory_bytes() + self.held_bytes + self.journal.memory_bytes()
+    }
+
+    fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
+        Some(self)
+    }
+}
+
+impl<V: Values> ValueLists for RetractableMinMax<V> {
+    fn take_outdated(&mut self) -> Vec<u32> {
+        self.journal.take_outdated()
+    }
+
+    fn take_changes(&mut self, ids: &[u32]) -> Result<Option<ValueChanges>> {
+        let groups = &self.groups;
+        let all = |id: u32| groups[id as usize].iter().map(|(value, count)| (value, *count));
+        self.journal.take_changes(ids, &self.values, all)
+    }
+
+    fn end_journal(&mut self) {
+        self.journal = Journal::default();
+    }
+
+    fn restore_changes(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        self.restore(ids, state)
     }
 }

@@ -16,6 +16,7 @@ use rainstorm_core::{Error, Result};
 use super::changes::{Changes, EmittedResults};
 use super::{DIRTY_MAX, GroupAggregate};
 use crate::operator::Output;
+use crate::state::StateReader;
 
 /// A flush of very many groups pauses at most this often.
 const PAUSES_MAX: usize = 16;
@@ -70,12 +71,19 @@ impl GroupAggregate {
         outcome
     }
 
-    /// Emits each result again that has been emitted and not retracted.
-    pub(crate) fn repeat_results(&mut self, out: &mut Output) -> Result<()> {
-        let ids = (0..self.table.id_bound() as u32).filter(|id| self.groups.emitted[*id as usize]);
-        for ids in ids.collect::<Vec<_>>().chunks(self.groups_at_once()) {
-            let columns = self.read(ids)?;
-            self.emit(Changes { ids: ids.to_vec(), columns, weights: None }, out)?;
+    /// Emits the results that the groups in a piece of state have emitted, and forgets these groups.
+    /// All [values of large groups](Self::restore_values) must have been restored.
+    pub(crate) fn repeat_results(&mut self, piece: &StateReader, out: &mut Output) -> Result<()> {
+        for (_, rows) in self.table.saved(piece)? {
+            self.restore_groups(&rows)?;
+            let restored = std::mem::take(&mut self.ids);
+            let mut emitted = restored.clone();
+            emitted.retain(|id| self.groups.emitted[*id as usize]);
+            for ids in emitted.chunks(self.groups_at_once()) {
+                let columns = self.read(ids)?;
+                self.emit(Changes { ids: ids.to_vec(), columns, weights: None }, out)?;
+            }
+            self.free(&restored);
         }
         Ok(())
     }

@@ -46,7 +46,7 @@ const PIECES_MAX: usize = 32;
 ///
 /// State: the keyed delta `groups`, version 2. Columns: the row count, whether a result was
 /// emitted, the keys, the state of each accumulator, and, if retractions can be dropped, the
-/// group's [`Membership`].
+/// group's [`Membership`]. The values of [large groups](large_groups) have a table of their own.
 pub(crate) struct GroupAggregate {
     keys: Vec<usize>,
     /// How many of the first keys determine the key group.
@@ -60,6 +60,8 @@ pub(crate) struct GroupAggregate {
     columns: Vec<Box<dyn GroupAccumulator>>,
     /// The maximum number of groups per snapshot piece.
     piece_groups_max: usize,
+    /// The end of the slots that saved values can have.
+    value_slots_end: u64,
     groups: GroupStatus,
     /// Present if a row can be retracted that has expired or was never inserted.
     members: Option<Membership>,
@@ -125,6 +127,7 @@ impl GroupAggregate {
             aggregates,
             columns,
             piece_groups_max: if has_distinct { usize::MAX } else { PIECE_GROUPS },
+            value_slots_end: 0,
             groups: GroupStatus::default(),
             members: (ttl.is_some() && is_retracted).then(Membership::default),
             emit: spec.emit,
@@ -408,15 +411,23 @@ impl Operator for GroupAggregate {
         if self.is_over {
             // All groups were emitted and can no longer change.
             if !self.keys.is_empty() {
+                self.delete_values(writer)?;
                 return self.table.save_nothing(writer);
             }
             self.table.mark(&[0]);
             self.columns.iter_mut().for_each(|column| column.free(&[0]));
         }
         let ids = self.table.take_changes(writer)?;
+        let saves_changes = self.begin_values(writer)?;
         let pieces = (self.memory_bytes() / PIECE_BYTES).clamp(1, PIECES_MAX);
         let piece_groups = self.table.id_bound().div_ceil(pieces).clamp(1, self.piece_groups_max);
-        ids.chunks(piece_groups).try_for_each(|ids| self.write_groups(ids, writer))
+        for ids in ids.chunks(piece_groups) {
+            if saves_changes {
+                self.write_values(ids, writer)?;
+            }
+            self.write_groups(ids, writer)?;
+        }
+        Ok(())
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
@@ -424,7 +435,7 @@ impl Operator for GroupAggregate {
             self.restore_groups(&rows)?;
             self.table.restore_times(&self.ids, times.as_ref());
         }
-        Ok(())
+        self.restore_values(state)
     }
 
     fn spill_layout(&self) -> Option<SpillLayout> {
@@ -458,6 +469,7 @@ impl Operator for GroupAggregate {
 
 mod changes;
 mod flush;
+pub(crate) mod large_groups;
 mod saved;
 mod status;
 #[cfg(test)]

@@ -26,7 +26,8 @@ impl GroupAggregate {
             let waits = |row: usize| emitted.is_none_or(|emitted| !emitted.value(row));
             Ok((0..rows.num_rows()).map(|row| waits(row).then_some(TimestampMs::MAX)).collect())
         });
-        let layout = SpillLayout::new(std::slice::from_ref(&self.keys), vec![groups])?;
+        let tables = vec![groups, self.layout_of_values()];
+        let layout = SpillLayout::new(std::slice::from_ref(&self.keys), tables)?;
         Some(SpillLayout { headroom: usize::from(self.emit == Emit::Final), ..layout })
     }
 

@@ -2,6 +2,7 @@
 
 mod failures;
 mod final_rows;
+mod large_groups;
 mod new_keys;
 mod retraction;
 
