@@ -84,8 +84,19 @@ pub(super) fn affected_rows(
             true
         });
     }
-    work::count(rows.len());
+    versions(groups, rows, changes, context)
+}
 
+/// Returns some consecutive rows as they were before their sorted `changes` and as they are now. Of the
+/// unchanged copies of a row, it keeps `context`.
+pub(super) fn versions(
+    groups: &OrderedGroups,
+    rows: Vec<RankedRow>,
+    changes: &[Change],
+    context: usize,
+) -> [Vec<ArenaRef>; 2] {
+    work::count(rows.len());
+    let compare = |one: ArenaRef, other: ArenaRef| groups.row(one).cmp(groups.row(other));
     let (mut rows, mut changes) = (rows.into_iter().peekable(), changes.iter().peekable());
     let [mut before, mut after] = [Vec::new(), Vec::new()];
     loop {

@@ -1,6 +1,7 @@
 //! `OverAggregate`: `OVER` functions with any frame, order and changelog mode.
 
 mod affected_rows;
+mod cumulative;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_functions::FramedCall;
 
 use self::affected_rows::{Change, affected_rows, reach};
+use self::cumulative::Cumulative;
 use crate::operator::failures::{OnFailure, can_fail};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
@@ -33,7 +35,8 @@ use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 /// Stores the rows of each key in order, and appends the results of DataFusion's window functions.
 ///
 /// A row can change the results of other rows of its key. A flush computes the [`affected_rows()`]
-/// before and after the changes, and emits those whose results differ. With [`Emit::Final`],
+/// before and after the changes, and emits those whose results differ. Ranks and running totals of
+/// large groups are computed [by segments](cumulative) instead. With [`Emit::Final`],
 /// results are computed once, at the end of input.
 ///
 /// State: the input rows, in [`OrderedGroups`]. Results are not stored.
@@ -46,6 +49,7 @@ pub(crate) struct OverAggregate {
     converter: RowConverter,
     /// The maximum [reach] of the calls.
     reach: Option<usize>,
+    cumulative: Option<Cumulative>,
     /// The groups that have changed since the last flush, with their changes unless the mode is
     /// [`Emit::Final`].
     dirty: Vec<(u32, Vec<Change>)>,
@@ -86,14 +90,15 @@ impl OverAggregate {
         context: &OperatorContext,
     ) -> Result<Self> {
         let input = &node.inputs[0];
-        let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers: false };
+        let emits = spec.emit != Emit::Final;
+        let cumulative = Cumulative::new(spec).filter(|_| emits && context.state_ttl.is_none());
+        let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers: cumulative.is_some() };
         let sorts = spec.order_by.iter().map(|key| PhysicalSortExpr {
             expr: Arc::new(Column::new(input.field(key.column).name(), key.column)),
             options: SortOptions { descending: key.descending, nulls_first: key.nulls_first },
         });
         let sorts = sorts.collect::<Vec<_>>();
         let fields = spec.calls.iter().map(|call| SortField::new(call.output.data_type().clone()));
-        let emits = spec.emit != Emit::Final;
         Ok(Self {
             calls: spec
                 .calls
@@ -112,6 +117,7 @@ impl OverAggregate {
             spec: spec.clone(),
             output: node.output.clone(),
             reach: spec.calls.iter().try_fold(0, |most, call| Some(reach(call)?.max(most))),
+            cumulative,
             dirty: Vec::new(),
             dirty_index: Pages::default(),
             change_count: 0,
@@ -129,7 +135,13 @@ impl OverAggregate {
         })
     }
 
-    fn compute(&self, id: u32, places: Vec<ArenaRef>) -> Result<Computed> {
+    /// Computes the results that some rows would have alone, and lets `complete` adjust them.
+    fn compute(
+        &self,
+        id: u32,
+        places: Vec<ArenaRef>,
+        complete: impl FnOnce(&mut [ArrayRef]) -> Result<()>,
+    ) -> Result<Computed> {
         if places.is_empty() {
             let comparable = self.converter.empty_rows(0, 0);
             return Ok(Computed { places, results: Vec::new(), comparable });
@@ -144,7 +156,8 @@ impl OverAggregate {
                 result.map_err(|error| Error::compute(format!("compute {}", name()), error));
             cast_to_field(result?, &call.output)
         });
-        let results = results.collect::<Result<Vec<_>>>()?;
+        let mut results = results.collect::<Result<Vec<_>>>()?;
+        complete(&mut results)?;
         // Rows that share one string each get a copy of it.
         Tally::default().add(results.iter().map(|column| array_bytes(column)).sum())?;
         let comparable = self
@@ -176,6 +189,20 @@ impl OverAggregate {
             true
         });
         [Vec::new(), places]
+    }
+
+    /// Appends the changes of a dirty group's results to `output`.
+    fn compare_group(&mut self, id: u32, changes: Vec<Change>, output: &mut Changes) -> Result<()> {
+        let rows = self.groups.group(id).len();
+        if let Some(mut cumulative) = self.cumulative.take_if(|groups| groups.takes(id, rows)) {
+            let outcome = self.compare_segments(&mut cumulative, id, changes, output);
+            self.cumulative = Some(cumulative);
+            return outcome;
+        }
+        let [before, after] =
+            self.rows_to_compute(id, changes).map(|rows| self.compute(id, rows, |_| Ok(())));
+        self.compare(id, before?, after?, output);
+        Ok(())
     }
 
     /// Appends the differences between `before` and `after` to `changes`.
@@ -345,8 +372,7 @@ impl Operator for OverAggregate {
             self.flushed += 1;
             self.change_count -= changed.len();
             self.dirty_index[id as usize] = None;
-            let [before, after] = self.rows_to_compute(id, changed);
-            self.compare(id, self.compute(id, before)?, self.compute(id, after)?, &mut changes);
+            self.compare_group(id, changed, &mut changes)?;
         }
         self.emit(&mut changes, out)?;
         if self.flushed < self.dirty.len() {
@@ -380,6 +406,7 @@ impl Operator for OverAggregate {
 
     fn memory_bytes(&self) -> usize {
         self.groups.memory_bytes()
+            + self.cumulative.as_ref().map_or(0, Cumulative::memory_bytes)
             + self.dirty_index.memory_bytes()
             + self.dirty.capacity() * size_of::<(u32, Vec<Change>)>()
             // Lists are at least half full.

@@ -1,8 +1,12 @@
 //! Tests of `OverAggregate`.
 
 use datafusion::common::ScalarValue;
+use datafusion::functions_aggregate::count::count_udaf;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};
+use datafusion::functions_window::rank::{dense_rank_udwf, rank_udwf};
+use datafusion::functions_window::row_number::row_number_udwf;
 use datafusion::logical_expr::{
     WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
 };
@@ -121,6 +125,71 @@ fn excerpts_of_a_large_group_give_the_results_of_the_whole() {
     expected.sort();
     let pieces = [[(1, 0), (2, 0), (25, 0), (7, 0)].repeat(8), vec![(3, 1)]].concat();
     assert_eq!(run_in_pieces(lead_and_lag(), &lines, &pieces), expected);
+}
+
+/// Ranks by `v`, and with `has_totals` also the sum, count, minimum and maximum up to the last peer.
+fn cumulative(has_totals: bool) -> Harness {
+    let ranks = [rank_udwf(), dense_rank_udwf(), row_number_udwf()].map(|function| OverCall {
+        args: Vec::new(),
+        ..call(WindowFunctionDefinition::WindowUDF(function), "r:int")
+    });
+    let start = WindowFrameBound::Preceding(ScalarValue::Int64(None));
+    let frame =
+        WindowFrame::new_bounds(WindowFrameUnits::Range, start, WindowFrameBound::CurrentRow);
+    let totals = [sum_udaf(), count_udaf(), min_udaf(), max_udaf()].map(|function| OverCall {
+        frame: frame.clone(),
+        ..call(WindowFunctionDefinition::AggregateUDF(function), "r:int")
+    });
+    let calls: Vec<_> =
+        ranks.into_iter().chain(totals.into_iter().filter(|_| has_totals)).collect();
+    let output = format!("{INPUT}{}", " r:int".repeat(calls.len()));
+    let order_by = vec![SortKey { column: 1, descending: false, nulls_first: false }];
+    let spec =
+        OverAggregateSpec { keys: vec![0], order_by, calls, input: RETRACT, emit: Emit::Changes };
+    Harness::new(OperatorSpec::OverAggregate(spec), &[INPUT], &output)
+}
+
+#[test]
+fn segments_of_a_large_group_give_the_results_of_the_whole() {
+    // Rows have peers and copies, the first have no values, and a range of them disappears.
+    let order = |nth: usize| nth * 7919 % 401;
+    let line = |sign: char, nth: usize| {
+        let value = Some(nth as i64 * 31 % 13 - order(nth) as i64 / 9).filter(|_| order(nth) > 90);
+        format!("{sign} a {} {}", order(nth), cell(value))
+    };
+    let leaves = |nth: &usize| nth.is_multiple_of(7) || (150..280).contains(&order(*nth));
+    let mut lines: Vec<String> = (0..900).map(|nth| line('+', nth)).collect();
+    lines.extend((0..900).filter(leaves).map(|nth| line('-', nth)));
+    lines.swap(800, 950);
+    let stays: Vec<String> =
+        (0..900).filter(|nth| !leaves(nth)).map(|nth| line('+', nth)).collect();
+    let sql = "SELECT *, rank() OVER w, dense_rank() OVER w, row_number() OVER (ORDER BY v, f NULLS FIRST),
+        sum(f) OVER w, count(f) OVER w, min(f) OVER w, max(f) OVER w FROM input WINDOW w AS (ORDER BY v)";
+    let mut expected = oracle(&table(INPUT, &stays.join("\n")), sql);
+    expected.sort();
+    let pieces =
+        [(500, 0), (1, 0), (2, 0), (250, 0), (90, 1), (7, 0), (70, 0), (150, 0), (3, 0), (1, 0)];
+    assert_eq!(run_in_pieces(cumulative(true), &lines, &pieces), expected);
+}
+
+#[test]
+fn a_new_last_row_and_a_small_move_in_a_ranking_compute_one_segment() {
+    let moved = |nth: usize| format!("- a {} 0\n + a {} 0", 4 * nth, 4 * nth + 5);
+    let appended = |nth: usize| format!("+ a {} 1", 1_000_000 + nth);
+    let changes: [(bool, &dyn Fn(usize) -> String); 2] = [(false, &moved), (true, &appended)];
+    for (has_totals, change) in changes {
+        work::assert_near_linear(400, |count| {
+            let mut test = cumulative(has_totals);
+            test.rows(
+                &(0..count).map(|nth| format!("+ a {} 0", 4 * nth)).collect::<Vec<_>>().join("\n"),
+            );
+            for nth in (0..count).step_by(100) {
+                test.flush();
+                test.rows(&change(nth));
+            }
+            test.flush();
+        });
+    }
 }
 
 fn cell<T: ToString>(value: Option<T>) -> String {
