@@ -8,9 +8,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::common::JoinType;
-use datafusion::physical_expr::PhysicalExprRef;
-use datafusion::physical_expr::expressions::{CastExpr, Column};
+use datafusion::common::{JoinType, ScalarValue};
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, NotExpr};
+use datafusion::physical_expr::{PhysicalExprRef, split_conjunction};
 
 use crate::OperatorId;
 use crate::connector::timeline::{Definition, DeltaInput, ManagedScan};
@@ -132,7 +133,7 @@ impl DeltaJoin {
             nodes.extend(ports);
             let OperatorSpec::ChangelogJoin(join) = &operator.spec else { continue };
             let keys: (Vec<_>, Vec<_>) = join.on.iter().copied().unzip();
-            let origins = [ports[0].origin(keys.0), ports[1].origin(keys.1)];
+            let origins = [self.lookups(&ports[0], keys.0), self.lookups(&ports[1], keys.1)];
             indexes.extend(origins.into_iter().flatten().filter_map(|(input, columns)| {
                 let source = &self.inputs[input];
                 let relation = ManagedScan::ticked_relation(&source.options)?;
@@ -142,6 +143,84 @@ impl DeltaJoin {
         }
         indexes
     }
+
+    /// Returns each input in which a lookup by some columns of a node may begin, with the columns there.
+    fn lookups(&self, node: &DeltaNode, mut columns: Vec<usize>) -> Vec<(usize, Vec<usize>)> {
+        let (operator, ports) = match node {
+            DeltaNode::Input(input) => return vec![(*input, columns)],
+            DeltaNode::Operator(operator, ports) => (operator, ports),
+        };
+        if let (OperatorSpec::Filter(filter), DeltaNode::Input(input)) = (&operator.spec, &ports[0])
+        {
+            let constants = self.constants(*input, &columns, filter);
+            columns.extend(constants.into_iter().map(|(column, _)| column));
+        }
+        let descents = self.descents(operator, ports, &columns).into_iter();
+        descents
+            .flat_map(|descent| self.lookups(&ports[descent.port], descent.own_columns()))
+            .collect()
+    }
+
+    /// Returns the ports of an operator in which a lookup by some output columns may continue. There are two
+    /// if the columns come from both sides of a join, and the first are not the key of their relation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn descents(
+        &self,
+        operator: &OperatorNode,
+        ports: &[DeltaNode],
+        columns: &[usize],
+    ) -> Vec<Descent> {
+        let Some(first) = Descent::of(operator, columns) else { return Vec::new() };
+        let has_key = |(input, columns): (usize, Vec<usize>)| {
+            self.key_prefix(input, &columns).is_some_and(|is_whole| is_whole)
+        };
+        let second = Descent::through(1 - first.port, operator, columns)
+            .filter(|_| !ports[first.port].origin(first.own_columns()).is_some_and(has_key));
+        [first].into_iter().chain(second).collect()
+    }
+
+    /// Returns the further columns to which a filter directly above an input gives one value. A lookup by
+    /// `columns` adds them, unless it can use the order of the relation's key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn constants(
+        &self,
+        input: usize,
+        columns: &[usize],
+        filter: &PhysicalExprRef,
+    ) -> Vec<(usize, ScalarValue)> {
+        let mut constants: BTreeMap<_, _> =
+            split_conjunction(filter).into_iter().filter_map(constant_of).collect();
+        constants.retain(|column, _| !columns.contains(column));
+        if constants.is_empty() || self.key_prefix(input, columns).is_some() {
+            return Vec::new();
+        }
+        constants.into_iter().collect()
+    }
+
+    /// If a lookup by some columns uses the order of an input's key, returns whether they are the whole key.
+    fn key_prefix(&self, input: usize, columns: &[usize]) -> Option<bool> {
+        let source = &self.inputs[input];
+        let relation = ManagedScan::ticked_relation(&source.options)?;
+        let index = relation.index_on(&source.schema, columns)?;
+        relation.key.starts_with(&index).then_some(index.len() == relation.key.len())
+    }
+}
+
+/// Returns the column and the value of a predicate such as `status = 'open'` or `NOT is_deleted`.
+fn constant_of(predicate: &PhysicalExprRef) -> Option<(usize, ScalarValue)> {
+    let column_of = |expr: &PhysicalExprRef| expr.downcast_ref::<Column>().map(Column::index);
+    if let Some(not) = predicate.downcast_ref::<NotExpr>() {
+        return Some((column_of(not.arg())?, false.into()));
+    }
+    let Some(binary) = predicate.downcast_ref::<BinaryExpr>() else {
+        return Some((column_of(predicate)?, true.into()));
+    };
+    let value = binary.right().downcast_ref::<Literal>()?.value();
+    let is_exact = !value.data_type().is_floating() && !value.data_type().is_nested();
+    let column = column_of(binary.left()).filter(|_| *binary.op() == Operator::Eq && is_exact)?;
+    Some((column, value.clone()))
 }
 
 impl DeltaNode {
@@ -150,8 +229,8 @@ impl DeltaNode {
         match self {
             Self::Input(input) => Some((*input, columns)),
             Self::Operator(operator, ports) => {
-                let Descent { port, columns } = Descent::of(operator, &columns)?;
-                ports[port].origin(columns.into_iter().map(|(_, column)| column).collect())
+                let descent = Descent::of(operator, &columns)?;
+                ports[descent.port].origin(descent.own_columns())
             }
         }
     }
@@ -170,12 +249,22 @@ impl Descent {
     /// Chooses the port of the first of these output columns that is not computed, if there is one.
     #[must_use]
     pub fn of(operator: &OperatorNode, columns: &[usize]) -> Option<Self> {
-        let origins = columns.iter().map(|column| origin_of(operator, *column)).enumerate();
-        let origins: Vec<_> =
-            origins.filter_map(|(position, origin)| Some((position, origin?))).collect();
-        let (_, (port, _)) = *origins.first()?;
-        let own = origins.into_iter().filter(|(_, origin)| origin.0 == port);
-        Some(Self { port, columns: own.map(|(position, origin)| (position, origin.1)).collect() })
+        let (port, _) = columns.iter().find_map(|column| origin_of(operator, *column))?;
+        Self::through(port, operator, columns)
+    }
+
+    /// Returns `None` if none of the columns comes from the port.
+    fn through(port: usize, operator: &OperatorNode, columns: &[usize]) -> Option<Self> {
+        let own = |(position, column): (usize, &usize)| {
+            let (origin, column) = origin_of(operator, *column)?;
+            (origin == port).then_some((position, column))
+        };
+        let columns: Vec<_> = columns.iter().enumerate().filter_map(own).collect();
+        (!columns.is_empty()).then_some(Self { port, columns })
+    }
+
+    fn own_columns(&self) -> Vec<usize> {
+        self.columns.iter().map(|(_, column)| *column).collect()
     }
 }
 

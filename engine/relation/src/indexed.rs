@@ -12,7 +12,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::indexed::{IndexedInput, InputAtTick};
+use rainstorm_core::connector::indexed::{Found, IndexedInput, InputAtTick};
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::Instant;
@@ -40,6 +40,8 @@ const FEW_ROWS: u64 = 16 << 10;
 /// has thus spent half a scan on filling the cache.
 const ROWS_PER_FETCH: u64 = 4 << 10;
 const FEW_FETCHES: u64 = 256;
+/// A lookup of some rows of each key reads at least this many at a time for each key, to need few steps.
+const STEP_ROWS_PER_KEY: usize = 4;
 /// The most bytes that a lookup returns.
 const FOUND_BYTES_MAX: usize = 32 << 20;
 /// The most pieces that a scan reads at once.
@@ -183,11 +185,27 @@ impl RelationAtTick {
         Ok(snapshot)
     }
 
+    /// Looks up all rows of some keys, or about `rows_per_key` of each.
+    async fn find(
+        &self,
+        columns: &[usize],
+        keys: &[ArrayRef],
+        rows_per_key: Option<usize>,
+    ) -> Option<Found> {
+        self.search(columns, keys, rows_per_key).await.unwrap_or_else(|error| {
+            // An index is being built, or its files have been replaced.
+            tracing::debug!(table = self.relation.scan.relation.name, %error, "a join scans");
+            *lock(&self.relation.kept) = None;
+            None
+        })
+    }
+
     async fn search(
         &self,
         columns: &[usize],
         keys: &[ArrayRef],
-    ) -> Result<Option<Vec<RecordBatch>>> {
+        rows_per_key: Option<usize>,
+    ) -> Result<Option<Found>> {
         let (snapshot, wanted) = (self.kept().await?, &self.relation.scan.columns);
         let stored = &snapshot.relation.schema;
         let is_complete = wanted.fields().iter().all(|field| has_column(stored, field.name()));
@@ -212,12 +230,22 @@ impl RelationAtTick {
             return Ok(None);
         }
         let fetches_max = (snapshot.estimated_rows() / ROWS_PER_FETCH).max(FEW_FETCHES);
+        let reads_few_blocks = rows_per_key.is_some() && ranges.len() as u64 <= FEW_FETCHES;
         let mut reader = self.relation.indexes.read(&snapshot, &index, ranges, false).await?;
-        if Box::pin(reader.would_flood_cache(fetches_max)).await? {
+        if !reads_few_blocks && Box::pin(reader.would_flood_cache(fetches_max)).await? {
             return Ok(None);
         }
-        let (mut found, mut rows, mut bytes) = (Vec::new(), 0, 0);
-        while let Some(batch) = reader.next(usize::MAX).await? {
+        let mut found = Found { rows: Vec::new(), is_cut: false };
+        let (mut rows, mut bytes) = (0, 0);
+        loop {
+            let keys_left = reader.ranges_left();
+            let step =
+                rows_per_key.map_or(usize::MAX, |rows| rows.max(STEP_ROWS_PER_KEY * keys_left));
+            let Some(batch) = reader.next(step).await? else { return Ok(Some(found)) };
+            if rows_per_key.is_some() && reader.ranges_left() == keys_left {
+                reader.skip_range();
+                found.is_cut = true;
+            }
             if reader.fetched_blocks() > fetches_max && !reader.has_ended() {
                 return Ok(None);
             }
@@ -226,9 +254,8 @@ impl RelationAtTick {
             if rows > rows_max || bytes > FOUND_BYTES_MAX {
                 return Ok(None);
             }
-            found.push(batch);
+            found.rows.push(batch);
         }
-        Ok(Some(found))
     }
 }
 
@@ -266,12 +293,15 @@ impl InputAtTick for RelationAtTick {
     }
 
     async fn look_up(&self, columns: &[usize], keys: &[ArrayRef]) -> Option<Vec<RecordBatch>> {
-        let found = self.search(columns, keys).await;
-        found.unwrap_or_else(|error| {
-            // An index is being built, or its files have been replaced.
-            tracing::debug!(table = self.relation.scan.relation.name, %error, "a join scans");
-            *lock(&self.relation.kept) = None;
-            None
-        })
+        Some(self.find(columns, keys, None).await?.rows)
+    }
+
+    async fn look_up_some(
+        &self,
+        columns: &[usize],
+        keys: &[ArrayRef],
+        rows_per_key: usize,
+    ) -> Option<Found> {
+        self.find(columns, keys, Some(rows_per_key)).await
     }
 }

@@ -47,4 +47,26 @@ pub trait InputAtTick: Send + Sync {
     /// Returns at least the rows whose `columns` equal a row of `keys`, each as often as the relation has it.
     /// Returns `None` if no index is ready, or if a scan is cheaper.
     async fn look_up(&self, columns: &[usize], keys: &[ArrayRef]) -> Option<Vec<RecordBatch>>;
+
+    /// Like [`look_up`](Self::look_up), but may leave out rows of the keys that have more than about
+    /// `rows_per_key`.
+    #[doc(hidden)]
+    async fn look_up_some(
+        &self,
+        columns: &[usize],
+        keys: &[ArrayRef],
+        _rows_per_key: usize,
+    ) -> Option<Found> {
+        Some(Found { rows: self.look_up(columns, keys).await?, is_cut: false })
+    }
+}
+
+/// The result of a lookup that may be incomplete.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Found {
+    /// Rows of the relation.
+    pub rows: Vec<RecordBatch>,
+    /// Whether some may have been left out.
+    pub is_cut: bool,
 }

@@ -53,6 +53,16 @@ impl IndexReader {
         self.ranges.is_empty()
     }
 
+    /// Returns how many ranges it has yet to finish.
+    pub(crate) fn ranges_left(&self) -> usize {
+        self.ranges.len()
+    }
+
+    /// Skips the rest of the range that it is reading.
+    pub(crate) fn skip_range(&mut self) {
+        self.ranges.remove(if self.is_descending { self.ranges.len() - 1 } else { 0 });
+    }
+
     /// Returns the next rows, or `None` at the end. They may be more or fewer than `wanted`, or none.
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use arrow::buffer::NullBuffer;
 use arrow::compute::concat;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
+use hashbrown::HashSet;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{ChangelogJoinSpec, OperatorNode};
@@ -57,7 +58,7 @@ impl Side {
 
 /// Weighted rows of one side, in their order.
 pub(super) struct Chunk {
-    side: Side,
+    pub(super) side: Side,
     table: RowTable,
     weights: Vec<i8>,
     memory: Reservation,
@@ -116,18 +117,37 @@ impl Chunk {
             concat(&arrays.collect::<Vec<&dyn Array>>())
                 .map_err(|error| Error::compute("gather the keys of a join", error))
         });
-        let columns = self.side.keys[1 - self.side.port].clone();
-        Ok(Keys { columns, values: values.collect::<Result<_>>()? })
+        Ok(Keys::new(&self.side.keys[1 - self.side.port], values.collect::<Result<_>>()?))
+    }
+
+    pub(super) fn batches(&self) -> &[RecordBatch] {
+        self.table.batches()
+    }
+
+    /// Returns the output of the rows that appear alone, given which have a match.
+    pub(super) fn all_alone(self: &Arc<Self>, has_match: &[bool]) -> Rows<'static> {
+        let (matched, others) = (0..self.len() as u32).partition(|row| has_match[*row as usize]);
+        self.alone(matched, true, 1).chain(self.alone(others, false, 1)).boxed()
+    }
+
+    /// Returns the changes for the rows that have gained their first match, for which `has_match_now` is
+    /// true, and for those that have lost their last.
+    pub(super) fn transitions(
+        self: &Arc<Self>,
+        has_match_now: impl Fn(usize) -> Option<bool>,
+    ) -> Rows<'static> {
+        let [gained, lost] = [true, false].map(|has_match| {
+            let rows = (0..self.len()).filter(|row| has_match_now(*row) == Some(has_match));
+            rows.map(|row| row as u32).collect::<Vec<_>>()
+        });
+        let retracted =
+            self.alone(gained.clone(), false, -1).chain(self.alone(lost.clone(), true, -1));
+        retracted.chain(self.alone(gained, true, 1)).chain(self.alone(lost, false, 1)).boxed()
     }
 
     /// Returns the output of some rows that have a match or have none, if they then appear alone. Their
     /// weights are multiplied by `sign`.
-    pub(super) fn alone(
-        self: &Arc<Self>,
-        rows: Vec<u32>,
-        has_match: bool,
-        sign: i8,
-    ) -> Rows<'static> {
+    fn alone(self: &Arc<Self>, rows: Vec<u32>, has_match: bool, sign: i8) -> Rows<'static> {
         let Side { shape, port, .. } = &self.side;
         let count = if shape.roles[*port].is_alone(has_match) { rows.len() } else { 0 };
         let chunk = Arc::clone(self);
@@ -156,6 +176,8 @@ pub(super) struct Matcher<'a> {
     probing: Option<Probing>,
     has_match: Vec<bool>,
     unmatched: usize,
+    /// If only the first match of a row counts, some hashes whose rows all have one.
+    settled: Option<HashSet<u64>>,
 }
 
 /// A batch of the other side.
@@ -170,32 +192,34 @@ struct Probing {
 impl<'a> Matcher<'a> {
     pub(super) fn new(chunk: &Arc<Chunk>, others: Rows<'a>) -> Self {
         let (has_match, unmatched) = (vec![false; chunk.len()], chunk.len());
-        Self { chunk: Arc::clone(chunk), others, probing: None, has_match, unmatched }
+        Self {
+            chunk: Arc::clone(chunk),
+            others,
+            probing: None,
+            has_match,
+            unmatched,
+            settled: None,
+        }
     }
 
-    /// Returns the output of the chunk's rows: their pairs if `emits_pairs`, and then the rows that appear
-    /// alone.
-    pub(super) fn output(self, emits_pairs: bool) -> Rows<'a> {
+    /// Returns the output of the chunk's rows: their pairs, and then the rows that appear alone.
+    pub(super) fn output(self) -> Rows<'a> {
         let next = move |matcher: Option<Self>| async move {
             let Some(mut matcher) = matcher else { return Ok::<_, Error>(None) };
-            if emits_pairs && let Some(batch) = matcher.next_output().await? {
+            if let Some(batch) = matcher.next_output().await? {
                 return Ok(Some((stream::iter([Ok(batch)]).boxed(), Some(matcher))));
             }
-            let chunk = Arc::clone(&matcher.chunk);
-            if !chunk.side.is_tracked() {
-                return Ok(None);
-            }
-            let has_match = if emits_pairs { matcher.has_match } else { matcher.matches().await? };
-            let (matched, others) =
-                (0..chunk.len() as u32).partition(|row| has_match[*row as usize]);
-            let alone = chunk.alone(matched, true, 1).chain(chunk.alone(others, false, 1));
-            Ok(Some((alone.boxed(), None)))
+            let Self { chunk, has_match, .. } = matcher;
+            Ok(chunk.side.is_tracked().then(|| (chunk.all_alone(&has_match), None)))
         };
         stream::try_unfold(Some(self), next).try_flatten().boxed()
     }
 
-    /// Returns for each row of the chunk whether it has a match.
-    pub(super) async fn matches(mut self) -> Result<Vec<bool>> {
+    /// Returns for each row of the chunk whether it has a match, given those that are known to have one.
+    pub(super) async fn more_matches(mut self, has_match: Vec<bool>) -> Result<Vec<bool>> {
+        self.unmatched = has_match.iter().filter(|has_match| !**has_match).count();
+        self.has_match = has_match;
+        self.settled = Some(HashSet::new());
         while self.unmatched > 0 && self.next_pairs().await?.is_some() {}
         Ok(self.has_match)
     }
@@ -227,15 +251,33 @@ impl<'a> Matcher<'a> {
             return Ok(None);
         };
         let Chunk { side, table, .. } = &*self.chunk;
-        let find = |row: usize, pairs: &mut Pairs| {
-            if valid.as_ref().is_none_or(|valid| valid.is_valid(row)) {
+        loop {
+            let find = |row: usize, pairs: &mut Pairs| {
+                if valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
+                    return;
+                }
                 let first = pairs.len();
-                table.find(hashes[row], |stored| pairs.push(row as u32, stored));
-                // The changes of the chunk keep their order, so that no retraction overtakes its row.
-                pairs.stored[first..].sort_unstable();
-            }
-        };
-        while let Some(mut pairs) = cursor.next(hashes.len(), find) {
+                let Some(settled) = &mut self.settled else {
+                    table.find(hashes[row], |stored| pairs.push(row as u32, stored));
+                    // The changes of the chunk keep their order, so that no retraction overtakes its row.
+                    return pairs.stored[first..].sort_unstable();
+                };
+                if settled.contains(&hashes[row]) {
+                    return;
+                }
+                let mut matched = 0;
+                table.find(hashes[row], |stored| {
+                    if self.has_match[stored as usize] {
+                        matched += 1;
+                    } else {
+                        pairs.push(row as u32, stored);
+                    }
+                });
+                if matched > 1 && pairs.len() == first {
+                    settled.insert(hashes[row]);
+                }
+            };
+            let Some(mut pairs) = cursor.next(hashes.len(), find) else { return Ok(None) };
             let failures = &mut Failures::default();
             side.shape.verify(1 - side.port, rows, table, &mut pairs, &|_, _| 1, failures)?;
             for row in &pairs.stored {
@@ -246,6 +288,5 @@ impl<'a> Matcher<'a> {
                 return Ok(Some((rows.clone(), pairs)));
             }
         }
-        Ok(None)
     }
 }

@@ -9,6 +9,7 @@ use datafusion::physical_expr::PhysicalExprRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hashbrown::HashTable;
 use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::connector::indexed::Found;
 use rainstorm_core::hash::{hash_columns, hash_keys};
 use rainstorm_core::memory::Reservation;
 use rainstorm_core::{Error, Result};
@@ -28,6 +29,11 @@ impl Tick {
     ) -> Rows<'a> {
         let (input, schema) = (&self.inputs[index], &self.plan.inputs[index].schema);
         later(async move {
+            let keys = match (keys, filter) {
+                (Some(keys), Some(filter)) => Some(self.with_constants(index, keys, filter)?),
+                (keys, _) => keys,
+            };
+            let sample = keys.as_ref().and_then(|keys| keys.sample.clone());
             let wanted = keys.map(|keys| Wanted::new(keys, schema)).transpose()?.map(Arc::new);
             if wanted.as_ref().is_some_and(|wanted| wanted.hashes.is_empty()) {
                 return Ok(stream::empty().boxed());
@@ -38,10 +44,20 @@ impl Tick {
             }
             let mut found = None;
             if let Some(wanted) = wanted.as_ref().filter(|_| !self.is_first) {
-                found = input.look_up(&wanted.columns, wanted.keys.columns()).await;
+                let (columns, keys) = (&wanted.columns, wanted.keys.columns());
+                found = match &sample {
+                    Some(sample) => input.look_up_some(columns, keys, sample.rows_per_key).await,
+                    None => {
+                        input.look_up(columns, keys).await.map(|rows| Found { rows, is_cut: false })
+                    }
+                };
+            }
+            let is_cut = found.as_ref().is_some_and(|found| found.is_cut);
+            if let Some(sample) = sample.filter(|_| is_cut) {
+                sample.cut();
             }
             let rows = if let Some(found) = found {
-                stream::iter(found).map(Batch::insert).map(Ok).boxed()
+                stream::iter(found.rows).map(Batch::insert).map(Ok).boxed()
             } else {
                 let scanned = self.counted(input.scan(filter.filter(|_| undo.is_none())));
                 let select = move |batch: Result<Batch>| match &wanted {
@@ -51,10 +67,23 @@ impl Tick {
                 scanned.map(select).boxed()
             };
             Ok(match undo {
-                Some(undo) => undo.apply(rows),
+                Some(undo) => undo.apply(rows, is_cut),
                 None => rows,
             })
         })
+    }
+
+    /// Returns whether an index of an input is ready, and no key has many more rows than `rows_per_key`.
+    pub(super) async fn has_few_rows(
+        &self,
+        index: usize,
+        keys: Keys,
+        rows_per_key: usize,
+    ) -> Result<bool> {
+        let wanted = Wanted::new(keys, &self.plan.inputs[index].schema)?;
+        let found =
+            self.inputs[index].look_up_some(&wanted.columns, wanted.keys.columns(), rows_per_key);
+        Ok(found.await.is_some_and(|found| !found.is_cut))
     }
 
     /// Collects the changes of the wanted rows of an input, if there are any.
@@ -86,7 +115,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn new(Keys { columns, values }: Keys, schema: &SchemaRef) -> Result<Self> {
+    fn new(Keys { columns, values, .. }: Keys, schema: &SchemaRef) -> Result<Self> {
         let failed = |error| Error::compute("compute the keys of a lookup", error);
         let field = |column: &usize| schema.field(*column).clone().with_nullable(true);
         let fields =
@@ -166,13 +195,14 @@ impl Undo {
         self.memory.grow(self.inserted.memory_bytes().saturating_sub(before))
     }
 
-    fn apply(mut self, new: Rows<'_>) -> Rows<'_> {
+    /// If `new` lacks some rows, so does the result.
+    fn apply(mut self, new: Rows<'_>, is_cut: bool) -> Rows<'_> {
         let retracted = stream::iter(std::mem::take(&mut self.retracted)).map(Ok);
-        let next = |(mut undo, mut rows): (Self, _)| async move {
+        let next = move |(mut undo, mut rows): (Self, _)| async move {
             let rows_of: &mut Rows<'_> = &mut rows;
             match rows_of.try_next().await? {
                 Some(batch) => Ok(Some((undo.without_inserted(&batch)?, (undo, rows)))),
-                None if undo.copies.iter().all(|copies| *copies == 0) => Ok(None),
+                None if is_cut || undo.copies.iter().all(|copies| *copies == 0) => Ok(None),
                 None => Err(Error::Internal(format!(
                     "the rows of '{}' lack one that its changes insert",
                     undo.table
@@ -200,7 +230,7 @@ impl Undo {
     }
 }
 
-fn hashes_of(columns: &[ArrayRef]) -> Result<Vec<u64>> {
+pub(super) fn hashes_of(columns: &[ArrayRef]) -> Result<Vec<u64>> {
     let mut hashes = Vec::new();
     hash_columns(columns, &mut hashes).map(|()| hashes)
 }

@@ -3,11 +3,17 @@
 //!
 //! - `positions`: its only state
 //! - `terms`: the result of the tree, and its changes
+//! - `net`: cancels the changes of a side that do not affect a join
+//! - `lookup`: chooses where a lookup begins
+//! - `matches`: finds out which rows have any match
 //! - `chunk`: joins rows in memory with a stream of their matches
 //! - `input`: the rows of one relation, before and after a tick
 
 mod chunk;
 mod input;
+mod lookup;
+mod matches;
+mod net;
 mod positions;
 mod terms;
 #[cfg(test)]
@@ -15,7 +21,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::batch::Batch;
@@ -26,6 +31,8 @@ use rainstorm_core::delta_join::DeltaJoin as Plan;
 use rainstorm_core::memory::{MemoryBudget, ProcessBudget};
 use rainstorm_core::{Error, Result};
 
+use self::lookup::Keys;
+use self::net::NetChanges;
 use self::positions::Positions;
 use crate::operator::{Operator, OperatorContext};
 
@@ -42,14 +49,6 @@ type Rows<'a> = BoxStream<'a, Result<Batch>>;
 enum Version {
     Old,
     New,
-}
-
-/// Values that are looked up. A row with a NULL finds nothing.
-#[derive(Debug, Clone)]
-struct Keys {
-    /// The columns of a node, the most selective first.
-    columns: Vec<usize>,
-    values: Vec<ArrayRef>,
 }
 
 /// The delta join of a task.
@@ -71,6 +70,7 @@ pub(crate) struct Tick {
     context: OperatorContext,
     memory: Arc<MemoryBudget>,
     chunk_bytes: usize,
+    net_changes: NetChanges,
     /// Is told of each batch of changes and of each scanned batch.
     count: Box<dyn Fn(&Batch) + Send + Sync>,
 }
@@ -142,6 +142,7 @@ impl DeltaJoin {
             context: self.context.clone(),
             memory: Arc::clone(&self.memory),
             chunk_bytes: self.chunk_bytes,
+            net_changes: NetChanges::default(),
             count,
         })
     }

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow::array::{AsArray as _, BooleanArray, Int8Array, Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, AsArray as _, Int8Array, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::JoinType;
-use datafusion::logical_expr::Operator::{Gt, NotEq};
+use datafusion::logical_expr::Operator::{Eq, Gt, NotEq};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, lit};
 use proptest::prelude::*;
 use rainstorm_core::OperatorId;
+use rainstorm_core::connector::indexed::Found;
 use rainstorm_core::delta_join::DeltaNode;
 use rainstorm_core::graph::{
     ChangelogJoinSpec, ChangelogMode, OperatorNode, OperatorSpec, SourceSpec,
@@ -38,8 +39,8 @@ const JOIN_TYPES: [JoinType; 9] = {
 #[derive(Debug, Clone)]
 enum Query {
     Table(usize),
-    /// Keeps the rows whose second column is above 0.
-    Filter(Box<Self>),
+    /// Keeps the rows whose second column is above 0, or with `true` is 1.
+    Filter(Box<Self>, bool),
     Join(Box<Join>),
 }
 
@@ -62,7 +63,7 @@ fn query() -> impl Strategy<Value = Query> {
         let join = join.prop_map(|(sides, kind, on, has_filter, picks)| {
             Query::Join(Box::new(Join { sides, kind, on, has_filter, picks }))
         });
-        prop_oneof![1 => inner.prop_map(|query| Query::Filter(Box::new(query))), 4 => join]
+        prop_oneof![1 => (inner, any::<bool>()).prop_map(|(query, is_one)| Query::Filter(Box::new(query), is_one)), 4 => join]
     })
 }
 
@@ -89,8 +90,9 @@ impl Query {
         let two = two_columns();
         let join = match self {
             Self::Table(table) => return DeltaNode::Input(*table),
-            Self::Filter(input) => {
-                let filter = Arc::new(BinaryExpr::new(column(1), Gt, lit(0_i64)));
+            Self::Filter(input, is_one) => {
+                let (operator, value) = if *is_one { (Eq, 1_i64) } else { (Gt, 0) };
+                let filter = Arc::new(BinaryExpr::new(column(1), operator, lit(value)));
                 return node(OperatorSpec::Filter(filter), &two, two.clone(), vec![input.plan()]);
             }
             Self::Join(join) => join,
@@ -122,8 +124,9 @@ impl Query {
     fn rows(&self, tables: &[Bag]) -> Vec<Row> {
         match self {
             Self::Table(table) => copies(&tables[*table]),
-            Self::Filter(input) => {
-                input.rows(tables).into_iter().filter(|row| row[1] > Some(0)).collect()
+            Self::Filter(input, is_one) => {
+                let passes = |row: &Row| if *is_one { row[1] == Some(1) } else { row[1] > Some(0) };
+                input.rows(tables).into_iter().filter(passes).collect()
             }
             Self::Join(join) => {
                 let pick = |row: Row| join.picks.iter().map(|pick| row[pick % row.len()]).collect();
@@ -187,6 +190,8 @@ fn batch_of(rows: &[Row]) -> RecordBatch {
 struct Table {
     versions: Arc<Mutex<Vec<Bag>>>,
     has_index: bool,
+    /// Whether a lookup uses all its columns. Otherwise it uses the first, and so returns further rows.
+    is_exact: bool,
     /// The number of rows that have been scanned or looked up.
     read: Arc<AtomicUsize>,
 }
@@ -248,14 +253,37 @@ impl InputAtTick for TableAtTick {
         stream::iter(batches.collect::<Vec<_>>()).boxed()
     }
 
-    /// Looks up the first column only, and so returns further rows.
     async fn look_up(&self, columns: &[usize], keys: &[ArrayRef]) -> Option<Vec<RecordBatch>> {
-        let keys: Vec<_> = keys[0].as_primitive::<Int64Type>().iter().collect();
-        let is_wanted = self.rows.iter().map(|row| Some(keys.contains(&row[columns[0]])));
-        let rows = Batch::insert(batch_of(&self.rows)).filter(&is_wanted.collect::<BooleanArray>());
-        let rows = rows.unwrap().into_parts().0;
-        self.table.read.fetch_add(rows.num_rows(), Ordering::Relaxed);
-        self.table.has_index.then(|| vec![rows])
+        Some(self.look_up_some(columns, keys, usize::MAX).await?.rows)
+    }
+
+    /// Returns a 16th of the rows that it may, so that small tables are cut too.
+    async fn look_up_some(
+        &self,
+        columns: &[usize],
+        keys: &[ArrayRef],
+        rows_per_key: usize,
+    ) -> Option<Found> {
+        let used = if self.table.is_exact { columns.len() } else { 1 };
+        let key = |row| -> Row {
+            keys[..used]
+                .iter()
+                .map(|key| Some(key.as_primitive::<Int64Type>().value(row)))
+                .collect()
+        };
+        let mut room: BTreeMap<Row, usize> =
+            (0..keys[0].len()).map(|row| (key(row), rows_per_key / 16)).collect();
+        let mut is_cut = false;
+        let mut rows = self.rows.clone();
+        rows.retain(|row| {
+            let key: Row = columns[..used].iter().map(|column| row[*column]).collect();
+            room.get_mut(&key).is_some_and(|room| {
+                is_cut |= *room == 0;
+                std::mem::replace(room, room.saturating_sub(1)) > 0
+            })
+        });
+        self.table.read.fetch_add(rows.len(), Ordering::Relaxed);
+        self.table.has_index.then(|| Found { rows: vec![batch_of(&rows)], is_cut })
     }
 }
 
@@ -363,4 +391,110 @@ fn insertions_into_all_inputs_retract_nothing_and_read_only_their_matches() {
     assert_eq!(tick(&join, &tables, &all(501), &mut result), 0);
     assert_eq!(result, all(501)[0]);
     assert!(read() <= 6);
+}
+
+fn join_of(kind: JoinType, sides: [Query; 2], on: &[(usize, usize)], picks: [usize; 2]) -> Query {
+    Query::Join(Box::new(Join { sides, kind, on: on.to_vec(), has_filter: false, picks }))
+}
+
+fn bag(rows: impl IntoIterator<Item = [i64; 2]>) -> Bag {
+    rows.into_iter().map(|row| (row.map(Some).to_vec(), 1)).collect()
+}
+
+/// Returns how many rows are read when a table gets a row and loses another.
+fn rows_read(
+    query: &Query,
+    mut rows: Vec<Bag>,
+    table: usize,
+    changes: &[([i64; 2], i64)],
+) -> usize {
+    let new = |_| Table { has_index: true, is_exact: true, ..Table::default() };
+    let tables: Vec<_> = rows.iter().map(new).collect();
+    let read = || tables.iter().map(|table| table.read.swap(0, Ordering::Relaxed)).sum::<usize>();
+    let (join, mut result) = (delta_join(query, &tables, 1 << 20), Bag::new());
+    tick(&join, &tables, &rows, &mut result);
+    read();
+    for (row, weight) in changes {
+        add(&mut rows[table], row.map(Some).to_vec(), *weight);
+    }
+    tick(&join, &tables, &rows, &mut result);
+    let mut expected = query.rows(&rows);
+    expected.sort();
+    assert_eq!(copies(&result), expected);
+    read()
+}
+
+const TWO: [Query; 2] = [Query::Table(0), Query::Table(1)];
+
+#[test]
+fn a_change_of_a_key_with_many_rows_reads_few_to_learn_that_it_has_others() {
+    for kind in [JoinType::Left, JoinType::LeftSemi, JoinType::LeftAnti, JoinType::Full] {
+        let rows = || vec![bag([[7, 0]]), bag((0..500).map(|n| [7, n]))];
+        let query = join_of(kind, TWO, &[(0, 0)], [0, 1]);
+        for change in [([7, 900], 1), ([7, 3], -1)] {
+            assert!(rows_read(&query, rows(), 1, &[change]) <= 3, "{kind}");
+        }
+    }
+}
+
+#[test]
+fn a_change_that_a_join_does_not_see_reads_nothing() {
+    let keys = join_of(JoinType::LeftSemi, [Query::Table(0), Query::Table(2)], &[(0, 0)], [0, 0]);
+    let query = inner(keys, Query::Table(1), [0, 3]);
+    let rows = vec![bag([[7, 0]]), bag((0..500).map(|n| [7, n])), bag([[7, 0]])];
+    assert!(rows_read(&query, rows, 0, &[([7, 0], -1), ([7, 1], 1)]) <= 1);
+}
+
+#[test]
+fn a_lookup_uses_the_constants_of_a_filter() {
+    let query = inner(Query::Table(0), Query::Filter(Box::new(Query::Table(1)), true), [0, 3]);
+    let rows = vec![Bag::new(), bag((0..500).map(|n| [7, n]))];
+    assert_eq!(rows_read(&query, rows, 0, &[([7, 0], 1)]), 1);
+}
+
+#[test]
+fn a_lookup_begins_at_the_side_with_few_rows_for_its_keys() {
+    // A tenant from the first table, and a name from the second.
+    let named = join_of(JoinType::Inner, TWO, &[(1, 0)], [0, 3]);
+    let query = join_of(JoinType::Inner, [named, Query::Table(2)], &[(0, 0), (1, 1)], [0, 1]);
+    let rows = vec![bag((0..500).map(|n| [7, n])), bag((0..500).map(|n| [n, -n])), Bag::new()];
+    assert!(rows_read(&query, rows, 2, &[([7, -3], 1)]) <= 5);
+}
+
+#[test]
+fn the_lookups_of_a_chain_of_full_joins_are_few() {
+    let link =
+        |left, table| join_of(JoinType::Full, [left, Query::Table(table)], &[(0, 0)], [0, 1]);
+    let query = (1..12).fold(Query::Table(0), link);
+    let read = rows_read(&query, vec![bag([[7, 0]]); 12], 0, &[([7, 1], 1)]);
+    assert!(read <= 12 * 12, "{read}");
+}
+
+#[test]
+fn one_match_settles_a_row_however_many_it_has() {
+    for has_filter in [false, true] {
+        let anti = Join {
+            sides: TWO,
+            kind: JoinType::LeftAnti,
+            on: vec![(0, 0)],
+            has_filter,
+            picks: [0, 1],
+        };
+        let query = Query::Join(Box::new(anti));
+        rainstorm_core::work::assert_near_linear(300, |count| {
+            // The count is never zero, although a join on keys alone forms no pairs.
+            rainstorm_core::work::count(count);
+            let rows =
+                |first: i64| bag((first..).take(count).map(|n| [n % 2, n]).chain([[first, 0]]));
+            let tables = [Table::default(), Table::default()];
+            let mut result = Bag::new();
+            tick(
+                &delta_join(&query, &tables, 1 << 24),
+                &tables,
+                &[rows(10), rows(100_000)],
+                &mut result,
+            );
+            assert_eq!(result, bag([[10, 0]]));
+        });
+    }
 }
