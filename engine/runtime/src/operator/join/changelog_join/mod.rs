@@ -1,7 +1,8 @@
 //! `ChangelogJoin`: streams joined without a time bound.
 
 mod counting;
-mod moving_bound;
+mod ordered_rows;
+mod ranges;
 mod transitions;
 
 use arrow::array::BooleanArray;
@@ -12,7 +13,7 @@ use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
 use self::counting::Counting;
-use self::moving_bound::MovingBound;
+use self::ranges::{Ranges, Spans};
 use self::transitions::{Transitions, update_match_counts};
 use super::probe::cursor::Cursor;
 use super::probe::keys::without_nulls;
@@ -50,7 +51,8 @@ pub(crate) struct ChangelogJoin {
     probing: Option<Probing>,
     repeats: Repeats,
     counting: Option<Counting>,
-    moving_bound: Option<MovingBound>,
+    /// The ordered index of each side, if the predicate can use one.
+    ranges: [Option<Ranges>; 2],
     backlog: Backlog,
     /// Whether the input is ending, so that no work may be deferred.
     is_ending: bool,
@@ -67,8 +69,8 @@ struct Probing {
     alone: Option<Batch>,
     /// The number of matches of each row, if the side is tracked.
     found: Vec<u32>,
-    /// The only stored rows that it needs as candidates, if it [moves a bound](moving_bound).
-    crossing: Option<Vec<u32>>,
+    /// The [ranges] that have all its candidates, if they are known.
+    spans: Option<Spans>,
     rest: Rest,
 }
 
@@ -107,7 +109,7 @@ impl ChangelogJoin {
         let sides = [store(0)?, store(1)?];
         Ok(Self {
             counting: Counting::new(&shape, spec.filter.as_ref(), &sides[1]),
-            moving_bound: MovingBound::new(spec, &shape),
+            ranges: [0, 1].map(|side| Ranges::new(spec, &shape, side)),
             repeats: Repeats::default(),
             sides,
             shape,
@@ -131,12 +133,16 @@ impl ChangelogJoin {
     fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
         let Some((side, mut batch)) = self.backlog.batches.pop_front() else { return Ok(None) };
         let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
-        if self.is_counting() || self.moving_bound.is_some() && MovingBound::may_move(side, &batch)
-        {
+        if self.is_counting() {
             return Ok(Some((side, batch, hashes)));
         }
-        self.sides[1 - side].prepare(hashes.len());
-        let rows = self.sides[1 - side].probes_until(&hashes, CANDIDATES_AT_ONCE);
+        let other = &mut self.sides[1 - side];
+        other.prepare(hashes.len());
+        let rows = self.ranges[1 - side].as_mut().and_then(|ranges| {
+            ranges.prepare(other, &self.shape, &self.keys[1 - side]);
+            ranges.probes_until(&batch, &hashes, CANDIDATES_AT_ONCE)
+        });
+        let rows = rows.unwrap_or_else(|| other.probes_until(&hashes, CANDIDATES_AT_ONCE));
         if rows < hashes.len() {
             self.backlog.batches.push_front((side, batch.slice(rows, hashes.len() - rows)));
             batch = batch.slice(0, rows);
@@ -162,9 +168,9 @@ impl ChangelogJoin {
         } else {
             Rest::Pairs(Cursor::default(), 0)
         };
-        let bound = self.moving_bound.as_mut().filter(|_| side == 1);
-        let crossing = bound.and_then(|it| it.crossing(&incoming, &self.sides[0], &self.shape));
-        self.probing = Some(Probing { side, incoming, alone, found, crossing, rest });
+        let ranges = self.ranges[1 - side].as_mut();
+        let spans = ranges.and_then(|ranges| ranges.spans(&incoming, &self.keys[side]));
+        self.probing = Some(Probing { side, incoming, alone, found, spans, rest });
         Ok(())
     }
 
@@ -173,9 +179,13 @@ impl ChangelogJoin {
         let (side, hashes) = (probing.side, &probing.incoming.hashes);
         match &mut probing.rest {
             Rest::Pairs(cursor, formed) => {
-                let find = |row: usize, pairs: &mut Pairs| match &probing.crossing {
-                    Some(stored) => stored.iter().for_each(|it| pairs.push(row as u32, *it)),
-                    None => self.sides[1 - side].find(hashes[row], |it| pairs.push(row as u32, it)),
+                let ranges = self.ranges[1 - side].as_ref().zip(probing.spans.as_ref());
+                let find = |row: usize, pairs: &mut Pairs| {
+                    let push = |stored| pairs.push(row as u32, stored);
+                    match ranges {
+                        Some((ranges, spans)) => ranges.find(spans, row, hashes[row], push),
+                        None => self.sides[1 - side].find(hashes[row], push),
+                    }
                 };
                 if let Some(mut pairs) = cursor.next(hashes.len(), find) {
                     *formed += pairs.len();
@@ -185,6 +195,9 @@ impl ChangelogJoin {
                     return Ok(());
                 }
                 self.counting.iter_mut().for_each(|it| it.note_pairs(hashes.len(), *formed));
+                if let Some(ranges) = &mut self.ranges[1 - side] {
+                    ranges.note_pairs(&probing.incoming, *formed);
+                }
             }
             Rest::Review(numbers) if !numbers.is_empty() => {
                 let some = numbers.split_off(numbers.len().saturating_sub(TARGET_BATCH_ROWS));
@@ -322,9 +335,9 @@ impl ChangelogJoin {
             found.retain(|found| *found == 0);
         }
         self.sides[side].keep(&incoming, &found, self.now)?;
-        if let Some(bound) = self.moving_bound.as_mut().filter(|_| side == 0) {
-            let left = &self.sides[0];
-            bound.update(&incoming.rows, &left.numbers_of_last(&incoming), left);
+        if let Some(ranges) = self.ranges[side].as_mut().filter(|ranges| ranges.index.is_built()) {
+            let numbers = self.sides[side].numbers_of_last(&incoming);
+            ranges.index.update(&incoming.rows, &incoming.hashes, &numbers, &self.sides[side]);
         }
         self.index_stored(side, &incoming)
     }
@@ -332,7 +345,7 @@ impl ChangelogJoin {
     /// Drops the indexes that are derived from the stored rows. They are rebuilt when needed.
     fn clear_indexes(&mut self) {
         self.counting.iter_mut().for_each(|counting| counting.counts.clear());
-        self.moving_bound.iter_mut().for_each(MovingBound::clear);
+        self.ranges.iter_mut().flatten().for_each(Ranges::clear);
     }
 
     /// Visits the stored rows of both sides, with their layout.
@@ -457,7 +470,7 @@ impl Operator for ChangelogJoin {
         self.sides.iter().map(SideStore::memory_bytes).sum::<usize>()
             + self.backlog.memory_bytes()
             + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
-            + self.moving_bound.as_ref().map_or(0, MovingBound::memory_bytes)
+            + self.ranges.iter().flatten().map(|ranges| ranges.index.memory_bytes()).sum::<usize>()
     }
 
     fn expect_unmatched(&mut self) {

@@ -1,4 +1,4 @@
-//! Recognises the join predicates that have an index: those of IN and NOT IN, and inequalities.
+//! Recognises the join predicates that have an index: those of IN, NOT IN and ANY, and inequalities.
 
 use std::sync::Arc;
 
@@ -8,8 +8,9 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, Literal};
 use datafusion::physical_expr::utils::collect_columns;
-use datafusion::physical_expr::{PhysicalExprRef, split_conjunction};
+use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr, split_conjunction};
 use rainstorm_core::traverse::Traverse as _;
+use rainstorm_core::wording::function_names::operator_of;
 
 /// With more operands, the combinations of NULLs are too many to index.
 const OPERANDS_MAX: usize = 4;
@@ -61,14 +62,41 @@ impl Comparison {
     }
 }
 
-/// Returns the left and the right operand of `<`, `<=`, `>` or `>=` between the two sides, each over
-/// the columns of its own side.
-pub(crate) fn inequality(
+/// `<`, `<=`, `>` or `>=` between the two sides.
+pub(crate) struct Inequality {
+    /// The left and the right operand, each over the columns of its own side.
+    pub(crate) operands: [PhysicalExprRef; 2],
+    /// The side whose operand must be the lesser one.
+    pub(crate) lesser: usize,
+}
+
+impl Inequality {
+    /// Recognises a predicate over the left columns followed by the right columns.
+    pub(crate) fn of(predicate: &PhysicalExprRef, left_columns: usize) -> Option<Self> {
+        let with = |operators: [Operator; 2]| {
+            operators.into_iter().find_map(|operator| operands_of(predicate, operator))
+        };
+        let reversed = || with([Operator::Gt, Operator::GtEq]).map(|[one, other]| [other, one]);
+        let ascending = with([Operator::Lt, Operator::LtEq]).or_else(reversed)?;
+        let lesser = side_of(ascending[0], left_columns)?;
+        Some(Self { operands: by_side(ascending, left_columns)?, lesser })
+    }
+}
+
+/// Returns the operands of `value = ANY (array)`, each over the columns of its own side, if the value
+/// belongs to `side` and the array to the other.
+pub(crate) fn membership(
     predicate: &PhysicalExprRef,
     left_columns: usize,
+    side: usize,
 ) -> Option<[PhysicalExprRef; 2]> {
-    let mut operators = [Operator::Lt, Operator::LtEq, Operator::Gt, Operator::GtEq].into_iter();
-    by_side(operators.find_map(|operator| operands_of(predicate, operator))?, left_columns)
+    let call = predicate.downcast_ref::<ScalarFunctionExpr>()?;
+    let [value, array] = call.args() else { return None };
+    if operator_of(call.name()) != Some(Operator::Eq) || side_of(value, left_columns)? != side {
+        return None;
+    }
+    let [left, right] = by_side([value, array], left_columns)?;
+    Some(if side == 0 { [left, right] } else { [right, left] })
 }
 
 fn by_side(

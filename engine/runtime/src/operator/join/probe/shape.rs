@@ -109,6 +109,11 @@ impl JoinShape {
         Self { equal_nulls, ..self }
     }
 
+    /// Returns whether equal keys are not enough for a match.
+    pub(crate) fn has_predicate(&self) -> bool {
+        self.filter.is_some()
+    }
+
     /// Returns whether the output contains pairs.
     pub(crate) fn emits_pairs(&self) -> bool {
         !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))

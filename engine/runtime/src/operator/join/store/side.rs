@@ -139,6 +139,14 @@ impl SideStore {
         }
     }
 
+    /// Returns an exclusive upper bound on the numbers of its rows.
+    pub(crate) fn number_bound(&self) -> usize {
+        match &self.rows {
+            StoredRows::AppendOnly(appended) => appended.table.len(),
+            StoredRows::Counted(counted) => counted.bound(),
+        }
+    }
+
     /// Returns the numbers of all present rows.
     pub(crate) fn numbers(&self) -> Vec<u32> {
         match &self.rows {

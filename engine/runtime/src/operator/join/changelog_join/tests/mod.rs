@@ -1,5 +1,7 @@
 //! Tests of `ChangelogJoin`.
 
+mod ranges;
+
 use std::collections::BTreeMap;
 
 use arrow::array::{Int8Array, UInt32Array};
@@ -582,62 +584,6 @@ fn a_semi_join_with_a_hot_key_begins_to_count() {
         test.rows_at(0, "- 1 0\n + 3 0");
         test.expect("+ 2 0\n - 1 0");
     });
-}
-
-/// `n > (SELECT …)`. A residual predicate that is not one inequality forms all pairs.
-fn above_bound(join_type: JoinType, left: ChangelogMode, is_indexed: bool) -> Harness {
-    let filter = greater("n", 1, "n", 3);
-    let twice = datafusion::physical_expr::conjunction([filter.clone(), filter.clone()]);
-    let filter = Some(if is_indexed { filter } else { twice });
-    let spec = ChangelogJoinSpec { on: vec![], filter, ..spec(join_type, [left, RETRACT]) };
-    Harness::new(OperatorSpec::ChangelogJoin(spec), &["k:int n:int"; 2], "k:int n:int")
-}
-
-#[test]
-fn a_moving_bound_emits_what_all_pairs_would() {
-    for (seed, join_type) in (0..40).zip([JoinType::LeftSemi, JoinType::LeftAnti].iter().cycle()) {
-        let mut random = Random(seed);
-        let mut tests = [true, false].map(|it| above_bound(*join_type, RETRACT, it));
-        let mut present: [Vec<String>; 2] = Default::default();
-        for step in 0..200 {
-            let (side, value) = (random.below(2), random.below(20));
-            let value = if value == 0 { "~".to_owned() } else { (value as i64 - 9).to_string() };
-            let (rows, mut lines) = (&mut present[side], Vec::new());
-            if !rows.is_empty() && random.below(4) < 1 + 2 * side {
-                lines.push(format!("- {}", rows.swap_remove(random.below(rows.len()))));
-            }
-            if lines.is_empty() || random.below(3) > 0 {
-                rows.push(format!("{} {value}", random.below(2)));
-                lines.push(format!("+ {}", rows[rows.len() - 1]));
-            }
-            let [found, expected] = tests.each_mut().map(|test| {
-                test.rows_at(side, &lines.join("\n"));
-                let mut lines = test.lines();
-                lines.sort();
-                lines
-            });
-            assert_eq!(found, expected, "seed {seed}, step {step}");
-            if step == 100 {
-                let state = tests[0].snapshot();
-                tests[0] = tests[0].restored(&state, 0, 1);
-            }
-        }
-    }
-}
-
-#[test]
-fn the_work_of_a_moving_bound_follows_the_rows_that_cross_it() {
-    for left in [APPEND, RETRACT] {
-        work::assert_near_linear(100, |count| {
-            let mut test = above_bound(JoinType::LeftSemi, left, true);
-            test.rows_at(1, "+ 0 0");
-            for n in 0..count {
-                test.rows_at(0, &format!("+ 0 {}", 2 * n + 2));
-                test.rows_at(1, &format!("- 0 {n}\n + 0 {}", n + 1));
-            }
-            assert_eq!(standing(&mut test), count.div_ceil(2) as i64);
-        });
-    }
 }
 
 #[test]
