@@ -67,6 +67,18 @@ def test_native_types_behave_as_in_postgres_and_others_warn(postgres, pg):
     assert pg.warnings("SELECT * FROM old.t") == ""
 
 
+def test_the_key_of_a_mirror_determines_its_other_columns(postgres, pg):
+    postgres.sql("""CREATE TABLE customers (id int PRIMARY KEY, name text);
+        CREATE TABLE orders (id int PRIMARY KEY, customer int);
+        INSERT INTO customers VALUES (1, 'ada'); INSERT INTO orders VALUES (1, 1), (2, 1)""")
+    pg.create()
+    query = """SELECT c.id, c.name, count(*) AS n
+        FROM shop.customers c JOIN shop.orders o ON o.customer = c.id GROUP BY c.id"""
+    pg.sql(f"CREATE MATERIALIZED VIEW v AS {query}")
+    postgres.sql("UPDATE customers SET name = 'bea'")
+    pg.assert_same(query, "SELECT * FROM v")
+
+
 def test_a_parent_has_its_inherited_rows(postgres, pg):
     postgres.sql("""CREATE TABLE parent (id int PRIMARY KEY, n int);
         CREATE TABLE child (more text, PRIMARY KEY (id)) INHERITS (parent);

@@ -9,6 +9,14 @@ use sqlparser::ast::{Expr, Ident};
 use super::kind::Kind;
 use super::star::StarColumn;
 
+/// The database that enforces a primary key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeyOwner {
+    Cluster,
+    /// The source of a mirrored table.
+    Source,
+}
+
 /// A column of a relation or query.
 #[derive(Debug, Clone)]
 pub(super) struct OutputColumn {
@@ -16,8 +24,8 @@ pub(super) struct OutputColumn {
     /// The type, where it is known before binding.
     pub(super) data_type: Option<DataType>,
     pub(super) kind: Kind,
-    /// Whether it belongs to the enforced primary key of a table.
-    pub(super) is_key: bool,
+    /// Present if it belongs to the enforced primary key of a table.
+    pub(super) key: Option<KeyOwner>,
     /// Whether it is a BOOLEAN that its database treats as a number.
     pub(super) is_number: bool,
     /// Whether `*` leaves it out.
@@ -35,7 +43,7 @@ impl OutputColumn {
             name,
             data_type,
             kind,
-            is_key: false,
+            key: None,
             is_number: false,
             is_hidden: false,
             length: None,
@@ -92,8 +100,14 @@ impl Columns {
                 Some(name) => Kind::Enum(name.into()),
                 None => Kind::of_column(&declared.declared, &declared.data_type),
             };
-            column.is_key = table.has_enforced_key() && table.primary_key.contains(&column.name)
-                || table.added_key().contains(&column.name);
+            let is_declared = table.primary_key.contains(&column.name);
+            column.key = if is_declared && table.has_enforced_key()
+                || table.added_key().contains(&column.name)
+            {
+                Some(KeyOwner::Cluster)
+            } else {
+                (is_declared && table.mirror().is_some()).then_some(KeyOwner::Source)
+            };
             column.length =
                 crate::types::declared_length(&declared.declared).map(|length| length as usize);
             column.is_number =
@@ -121,9 +135,8 @@ impl Columns {
 
     pub(super) fn extend(&mut self, other: &Self) {
         // The rows of a query need not be unique by the key of its table.
-        self.list.extend(
-            other.list.iter().map(|column| OutputColumn { is_key: false, ..column.clone() }),
-        );
+        self.list
+            .extend(other.list.iter().map(|column| OutputColumn { key: None, ..column.clone() }));
         self.open |= other.open;
     }
 

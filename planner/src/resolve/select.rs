@@ -60,7 +60,12 @@ impl Resolver<'_> {
             }
         }
         if self.is_postgres() {
-            postgres::group_by_dependents(select, order_by.as_deref(), &scope);
+            postgres::group_by_dependents(
+                select,
+                order_by.as_deref(),
+                &scope,
+                self.context.semantics().version,
+            );
         }
         whole_row::add_markers(select, order_by.as_deref(), &scope, self.context.functions);
         // The name of a selected outer column must not hide a column of the input either.

@@ -21,7 +21,7 @@ use sqlparser::ast::{
 use super::functions::binary;
 use crate::inspect::free_name;
 use crate::parse::snippet;
-use crate::resolve::scope::{RelationScope, Scope};
+use crate::resolve::scope::{KeyOwner, RelationScope, Scope};
 use crate::visit::visit_expressions;
 
 /// Notes which relations a join pads. Those of its left side are at `left` in the scope, and those of
@@ -62,7 +62,9 @@ impl RelationScope {
     pub(in crate::resolve) fn is_matched(&self) -> Option<Expr> {
         let (qualifier, marker) = (self.qualifier.as_ref()?, self.marker()?);
         let has_value = |name: &str| Expr::IsNotNull(Box::new(column(qualifier, name)));
-        if let Some(key) = self.columns.list.iter().find(|column| column.is_key) {
+        if let Some(key) =
+            self.columns.list.iter().find(|column| column.key == Some(KeyOwner::Cluster))
+        {
             return Some(has_value(&key.name));
         }
         // Such a join needs the table itself. It finds a row by a key or a time, which is not NULL.

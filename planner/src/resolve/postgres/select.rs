@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, SetExpr,
     TableFactor,
@@ -9,7 +10,7 @@ use sqlparser::ast::{
 
 use super::template::number;
 use crate::parse::snippet;
-use crate::resolve::scope::{RelationScope, Scope};
+use crate::resolve::scope::{KeyOwner, RelationScope, Scope};
 use crate::visit::visit_expressions;
 
 /// Adds the columns that depend on a grouped primary key to GROUP BY, if the query uses them.
@@ -17,6 +18,7 @@ pub(in crate::resolve) fn group_by_dependents(
     select: &mut Select,
     order_by: Option<&OrderBy>,
     scope: &Scope<'_>,
+    version: SemanticsVersion,
 ) {
     let GroupByExpr::Expressions(keys, _) = &select.group_by else { return };
     let selected = |key: &Expr| (1..).zip(&select.projection).find(|(at, _)| number(at) == *key);
@@ -25,7 +27,16 @@ pub(in crate::resolve) fn group_by_dependents(
     let mut added = Vec::new();
     for relation in scope.relations.iter().filter(|it| it.qualifier.is_some()) {
         let is_grouped = |name: &str| keys.iter().any(|key| is_column(key, relation, name));
-        let mut key = relation.columns.list.iter().filter(|column| column.is_key).peekable();
+        let mut key = relation
+            .columns
+            .list
+            .iter()
+            .filter(|column| {
+                column.key.is_some_and(|owner| {
+                    owner == KeyOwner::Cluster || version >= SemanticsVersion::V5
+                })
+            })
+            .peekable();
         if key.peek().is_none() || !key.all(|column| is_grouped(&column.name)) {
             continue;
         }
