@@ -43,7 +43,8 @@ use crate::rejects::Rejects;
 use crate::settings::Settings;
 use crate::stream::{
     ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
-    TimeFilter, TopN, Watermark, WindowTable, WithoutWatermark, derive, node_of, unaliased,
+    TimeFilter, TimeMark, TopN, Watermark, WindowTable, WithoutWatermark, derive, node_of,
+    unaliased,
 };
 
 /// Lowers one or more plans into a single job graph.
@@ -291,6 +292,9 @@ impl<'a> Lowering<'a> {
         }
         if let Some(filter) = node_of::<TimeFilter>(plan) {
             return self.time_filter(filter, node, input);
+        }
+        if let Some(mark) = node_of::<TimeMark>(plan) {
+            return self.time_mark(mark, input);
         }
         if node_of::<ChangelogLines>(plan).is_some() {
             return self.changelog_lines(node, input);

@@ -265,7 +265,7 @@ fn select_job(
                 .for_view(context.session.settings.is_view());
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;
         let (graph, bounded, mut warnings) = lowering.finish()?;
-        warnings.extend(time_predicates::warning(&plan)?.filter(|_| !bounded));
+        warnings.extend(time_predicates::warning(&plan, false)?.filter(|_| !bounded));
         // The job limits append-only rows. The client limits other rows once it has all of them.
         let is_limited = first_rows.is_some() && changelog == ChangelogMode::AppendOnly;
         let sorted = !output.order_by.is_empty() || output.limit.is_some() || output.offset > 0;

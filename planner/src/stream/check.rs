@@ -11,7 +11,6 @@ use super::join::JoinMethod;
 use super::nodes::{WindowTable, describe_shape, node_of};
 use super::property::{OutputWatermark, Properties, TimeColumn, TimeDomain};
 use super::rules::{column_of, reads_watermark, time_in, watermarked};
-use super::time_filter::TimeFilter;
 use super::{Derived, TemporalJoin, TemporalTable, as_of};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
@@ -144,7 +143,7 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
     let updated = |input: &Derived<'_>| input.properties.changes == ChangelogMode::Retract;
     if !node.inputs.iter().any(updated)
         || matches!(node.plan, LogicalPlan::Projection(_) | LogicalPlan::Filter(_))
-        || node_of::<TimeFilter>(node.plan).is_some()
+        || super::follows_clock(node.plan)
     {
         return Ok(());
     }

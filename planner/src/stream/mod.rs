@@ -27,6 +27,7 @@ mod session;
 mod state_ttl;
 mod temporal;
 mod time_filter;
+mod time_mark;
 mod top_n;
 mod without_watermark;
 
@@ -59,6 +60,7 @@ pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
 pub(crate) use temporal::{TemporalJoin, VersionChoice, is_temporal_sort};
 pub(crate) use time_filter::TimeFilter;
+pub(crate) use time_mark::TimeMark;
 pub(crate) use top_n::{TopN, rank_bound};
 pub(crate) use without_watermark::WithoutWatermark;
 
@@ -153,6 +155,11 @@ fn derive_by<'p>(plan: &'p LogicalPlan, rule: Rule<'_>) -> Result<Derived<'p>> {
     let known: Vec<&Properties> = inputs.iter().map(|input| &input.properties).collect();
     let properties = rule(plan, &known)?;
     Ok(Derived { plan, properties, inputs })
+}
+
+/// Returns whether a node keeps its comparison with the current time up to date.
+pub(crate) fn follows_clock(node: &LogicalPlan) -> bool {
+    node_of::<TimeFilter>(node).is_some() || node_of::<TimeMark>(node).is_some()
 }
 
 /// Returns the time attribute that a column of a bound plan is, if any.

@@ -30,6 +30,7 @@ use super::rules::{column_of, nested_time, only};
 use super::session::SessionTable;
 use super::state_ttl::StateTtl;
 use super::time_filter::TimeFilter;
+use super::time_mark::TimeMark;
 use super::top_n::TopN;
 use super::{EmitPolicy, Firing, Recognize, TemporalJoin, TemporalTable, WithoutWatermark};
 
@@ -111,6 +112,7 @@ unordered!(
     SessionTable,
     TopN,
     ChangelogLines,
+    TimeMark,
     TemporalJoin,
     Recognize,
     Recursion,
@@ -152,6 +154,7 @@ known_nodes!(
     ChangelogNormalize,
     ChangelogLines,
     TimeFilter,
+    TimeMark,
     TemporalJoin,
     Recognize,
     Recursion,

@@ -86,8 +86,10 @@ async fn rows_expire_and_appear_as_time_passes() {
     cluster.shows("SELECT * FROM due", &["2"]).await;
     cluster.shows("SELECT * FROM recent", &["comes"]).await;
 
-    let or = "SELECT * FROM events WHERE ts > NOW() OR name = 'a'";
-    cluster.refuses(&format!("CREATE MATERIALIZED VIEW v AS {or}"), "with the current time").await;
+    let hourly = "SELECT * FROM events WHERE HOUR(ts) = HOUR(NOW())";
+    cluster
+        .refuses(&format!("CREATE MATERIALIZED VIEW v AS {hourly}"), "with the current time")
+        .await;
     let plain = "EXPLAIN SELECT * FROM events /*+ OPTIONS('source.monitor-interval' = '1 s') */
         WHERE ts > NOW() - INTERVAL '1' HOUR";
     assert!(cluster.sql(plain).await.concat().contains("so rows do not expire"));

@@ -10,6 +10,7 @@ use super::changelog::drop_update_before::DropUpdateBefore;
 use super::changelog::net_changes::NetChanges;
 use super::changelog::normalize::ChangelogNormalize;
 use super::changelog::time_filter::TimeFilter;
+use super::changelog::time_mark::TimeMark;
 use super::join::changelog_join::ChangelogJoin;
 use super::join::external_lookup::ExternalLookupJoin;
 use super::join::extreme_filter::ExtremeFilter;
@@ -76,6 +77,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
         OperatorSpec::ExtremeFilter(spec) => match spec {
             ExtensionSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
+            ExtensionSpec::TimeMark(spec) => Box::new(TimeMark::new(spec, node, context)?),
             ExtensionSpec::UpdatingWindowAggregate(spec) => {
                 Box::new(UpdatingWindowAggregate::new(spec, node, context)?)
             }

@@ -9,7 +9,7 @@
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter, CollectErrors |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter, TimeMark, CollectErrors |
 //! | `recursion` | Recursion |
 //!
 //! `spilling` wraps a keyed operator, so that its state may exceed the memory budget. `failures`

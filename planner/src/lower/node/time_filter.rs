@@ -2,11 +2,12 @@
 
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator};
-use rainstorm_core::graph::{OperatorSpec, TimeFilterSpec};
+use rainstorm_core::graph::{ChangelogMode, OperatorSpec, TimeFilterSpec, TimeMarkSpec};
 
+use super::materialize::keys_of_rows;
 use crate::lower::Lowering;
 use crate::lower::relation::Relation;
-use crate::stream::{Derived, TimeFilter, unaliased};
+use crate::stream::{Derived, TimeFilter, TimeMark, unaliased};
 
 impl Lowering<'_> {
     pub(in crate::lower) fn time_filter(
@@ -32,12 +33,7 @@ impl Lowering<'_> {
                 return self.unsupported("this comparison with the current time", help);
             }
         };
-        // The changes of one row keep their order.
-        let key = below.properties.upsert_keys.first();
-        let keys: Vec<usize> = match key {
-            Some(key) => key.iter().filter_map(|column| input.node_column(*column)).collect(),
-            None => (0..input.schema(&self.flow)?.fields().len()).collect(),
-        };
+        let keys = keys_of_rows(&input, below, input.schema(&self.flow)?.fields().len());
         let spec = OperatorSpec::TimeFilter(TimeFilterSpec {
             keys: keys.clone(),
             value: input.expr(&self.flow, value, schema)?,
@@ -46,5 +42,19 @@ impl Lowering<'_> {
             is_inclusive: matches!(op, Operator::Gt | Operator::LtEq),
         });
         self.append_by_keys(input, &keys, spec, &[], node.properties.changes)
+    }
+
+    pub(in crate::lower) fn time_mark(
+        &mut self,
+        mark: &TimeMark,
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        let input = self.lower(below)?.assign_windows(&mut self.flow)?;
+        let input = input.compact(&mut self.flow, &[])?.0;
+        let keys = keys_of_rows(&input, below, input.schema(&self.flow)?.fields().len());
+        let predicate = input.expr(&self.flow, &mark.predicate, below.plan.schema())?;
+        let spec = TimeMarkSpec { keys: keys.clone(), predicate }.into();
+        let added = std::slice::from_ref(&mark.column);
+        self.append_by_keys(input, &keys, spec, added, ChangelogMode::Retract)
     }
 }

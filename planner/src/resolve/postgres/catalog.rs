@@ -137,18 +137,24 @@ impl Resolver<'_> {
     pub(super) fn fold_constant(&mut self, expr: &mut Expr, name: &str, kind: &Kind) {
         let Expr::Function(function) = expr else { return };
         let span = function.name.span();
+        let zone = self.context.semantics().zone;
+        let setting = values(function).next().and_then(|setting| string(setting));
+        // The text of an offset would have the opposite meaning in AT TIME ZONE.
+        let is_zone = name == "current_setting"
+            && setting.is_some_and(|setting| setting.eq_ignore_ascii_case("timezone"))
+            && zone.fixed_offset().is_none_or(|offset| offset == 0);
         let arguments: Option<Vec<_>> =
             values(function).map(|argument| literal(argument)).collect();
         let Some(arguments) = arguments.filter(|_| is_constant(name) && !self.is_stored) else {
             return;
         };
-        match self
-            .context
-            .session
-            .client
-            .snapshot(name, span)
-            .and_then(|own| own.evaluate(name, &arguments))
-        {
+        let value = match self.context.session.client.snapshot(name, span) {
+            Ok(own) => own.evaluate(name, &arguments),
+            // A stored definition keeps the zone of the session that created it.
+            Err(_) if is_zone => Ok(text(&zone.to_string())),
+            Err(error) => Err(error),
+        };
+        match value {
             Ok(value) if *kind == Kind::Int => *expr = self.filled("CAST($0 AS INT)", &[value]),
             Ok(value) => *expr = self.filled("CAST($0 AS STRING)", &[value]),
             Err(error) => self.errors.push(error.or_at(span)),

@@ -37,7 +37,9 @@ impl OperatorSpec {
             Self::OverAggregate(_) | Self::RunningAggregate(_) => ("the OVER window", "definition"),
             Self::TopN(_) => ("the Top-N", "PARTITION BY, ORDER BY or limit"),
             Self::ChangelogNormalize(_) => ("the rows of a changelog", "key"),
-            Self::TimeFilter(_) => ("the comparison with the current time", "predicate"),
+            other if other.compares_with_clock() => {
+                ("the comparison with the current time", "predicate")
+            }
             Self::CollectErrors(_) => ("the errors", "limit"),
             Self::Recursion(_) => ("the recursive query", "recursive part"),
             Self::Limit(_) => ("the LIMIT", "row count"),

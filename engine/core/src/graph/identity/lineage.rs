@@ -160,7 +160,7 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
         OperatorSpec::LookupJoin(_) | OperatorSpec::TemporalJoin(_) => {
             ports.iter().take(1).flatten().any(|it| it.retracts)
         }
-        other => other.updates_windows(),
+        other => other.updates_windows() || other.compares_with_clock(),
     }
 }
 

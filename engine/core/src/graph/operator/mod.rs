@@ -27,6 +27,8 @@ pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
 pub use self::changelog::net_changes::NetChangesSpec;
 pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::changelog::time_filter::TimeFilterSpec;
+#[doc(hidden)]
+pub use self::changelog::time_mark::TimeMarkSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, OneSidedBound};
 pub use self::join::external_lookup::{ExternalLookupSpec, LookupTable};
 #[doc(hidden)]
@@ -150,6 +152,14 @@ impl OperatorSpec {
                 )
             ),
         }
+    }
+
+    /// Returns whether the operator changes its rows when the current time passes them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn compares_with_clock(&self) -> bool {
+        matches!(self, Self::TimeFilter(_))
+            || matches!(self.extension(), Some(ExtensionSpec::TimeMark(_)))
     }
 
     /// Returns whether the operator holds rows or results by event-time window.
@@ -323,5 +333,7 @@ operators! {
         UpdatingWindowAggregate(UpdatingWindowAggregateSpec),
         /// Like `SessionAssign`, but emits changes until the session closes.
         UpdatingSessionAssign(UpdatingSessionAssignSpec),
+        /// Appends the value of a comparison with the current time, and keeps it up to date.
+        TimeMark(TimeMarkSpec),
     }
 }

@@ -8,3 +8,5 @@ pub(super) mod normalize;
 #[cfg(test)]
 mod tests;
 pub(super) mod time_filter;
+pub(super) mod time_mark;
+mod waiting_rows;

@@ -115,7 +115,7 @@ fn emits_retractions(spec: &OperatorSpec, has_retractions: bool) -> bool {
         | OperatorSpec::ChangelogComplete(_)
         | OperatorSpec::ChangelogSession(_) => true,
         OperatorSpec::ChangelogEncode(_) | OperatorSpec::DropUpdateBefore(_) => false,
-        other => has_retractions || other.updates_windows(),
+        other => has_retractions || other.updates_windows() || other.compares_with_clock(),
     }
 }
 
@@ -127,7 +127,6 @@ fn reads_history(spec: &OperatorSpec) -> bool {
         | OperatorSpec::Filter(_)
         | OperatorSpec::Unnest(_)
         | OperatorSpec::Materialize(_)
-        | OperatorSpec::TimeFilter(_)
         | OperatorSpec::GroupAggregate(_)
         | OperatorSpec::OverAggregate(_)
         | OperatorSpec::ChangelogJoin(_)
@@ -142,7 +141,7 @@ fn reads_history(spec: &OperatorSpec) -> bool {
         | OperatorSpec::Sort(_)
         | OperatorSpec::Limit(_) => false,
         OperatorSpec::TopN(spec) => spec.window.is_some(),
-        _ => true,
+        other => !other.compares_with_clock(),
     }
 }
 
@@ -154,6 +153,7 @@ fn can_fail_on_rows(spec: &OperatorSpec) -> bool {
         OperatorSpec::ChangelogJoin(spec) => spec.filter.iter().any(can_fail),
         OperatorSpec::LookupJoin(spec) => spec.filter.iter().any(can_fail),
         OperatorSpec::TimeFilter(spec) => can_fail(&spec.value),
+        other if other.compares_with_clock() => true,
         OperatorSpec::GroupAggregate(spec) => {
             spec.aggregates.iter().flat_map(|it| it.args.iter().chain(&it.filter)).any(can_fail)
         }

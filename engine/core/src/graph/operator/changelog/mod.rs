@@ -6,3 +6,4 @@ pub(super) mod drop_update_before;
 pub(super) mod net_changes;
 pub(super) mod normalize;
 pub(super) mod time_filter;
+pub(super) mod time_mark;
