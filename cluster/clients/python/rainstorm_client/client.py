@@ -6,13 +6,16 @@ import uuid
 import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 from urllib.parse import quote
 
 from .errors import RainstormError, UnavailableError, unknown_outcome
 from .live import LiveResult
 from .transport import Event, Masters
 from .values import Column, Row, columns_of, encoded, row_decoder
+
+if TYPE_CHECKING:
+    import pyarrow
 
 # The server may close the connection of a larger request before its refusal can be read.
 BODY_BYTES_MAX = 16 << 20
@@ -24,7 +27,7 @@ UPLOAD_BYTES_PER_SECOND = 256_000
 class Frame(Protocol):
     """An Arrow table, or a frame of pandas or Polars."""
 
-    def __arrow_c_stream__(self, requested_schema: Any = None) -> object: ...
+    def __arrow_c_stream__(self, requested_schema: None = None) -> object: ...
 
 
 @dataclass
@@ -80,7 +83,7 @@ class Client:
 
     def arrow(
         self, sql: str, parameters: Sequence[object] = (), *, min_timestamp: int | None = None
-    ) -> Any:
+    ) -> "pyarrow.Table":
         """Like `sql`, but returns a `pyarrow.Table`. The result's warnings become Python's."""
         from . import frames
 

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from .errors import RainstormError
 from .values import encoded
@@ -16,21 +15,21 @@ except ImportError as error:
 BATCH_ROWS = 16_384
 
 
-def table_of_stream(parts: Sequence[bytes]) -> Any:
+def table_of_stream(parts: Sequence[bytes]) -> pa.Table:
     """Reads the parts of an Arrow stream. A statement without a result sends none."""
     return pa.ipc.open_stream(b"".join(parts)).read_all() if parts else pa.table({})
 
 
-def table_of_frame(frame: Any) -> Any:
+def table_of_frame(frame: object) -> pa.Table:
     """Converts a pandas frame, or any object that exports an Arrow stream."""
-    if not hasattr(frame, "iloc"):
+    if not hasattr(frame, "iloc") or not hasattr(frame, "index"):
         return pa.table(frame)
     # An index without a name only numbers the rows.
     has_index = any(name is not None for name in frame.index.names)
     return pa.Table.from_pandas(frame, preserve_index=has_index)
 
 
-def bodies(table: Any, bytes_max: int) -> Iterator[bytes]:
+def bodies(table: pa.Table, bytes_max: int) -> Iterator[bytes]:
     """Yields the rows as JSON Lines, in bodies of at most `bytes_max`. There is at least one."""
     if len(set(table.column_names)) < table.num_columns:
         raise RainstormError("invalid_request", "the table has two columns of the same name")
@@ -45,13 +44,13 @@ def bodies(table: Any, bytes_max: int) -> Iterator[bytes]:
     yield bytes(body)
 
 
-def json_lines(batch: Any) -> bytes:
+def json_lines(batch: pa.RecordBatch) -> bytes:
     # Importing it takes longer than reading a large result.
     import pyarrow.compute as pc
 
     if not batch.num_rows or not batch.num_columns:
         return b""
-    parts = []
+    parts: list[str | pa.Array] = []
     for name, column in zip(batch.schema.names, batch.columns, strict=True):
         key = ("," if parts else "{") + json.dumps(name) + ":"
         parts += [key, pc.fill_null(json_values(column), "null")]
@@ -59,7 +58,7 @@ def json_lines(batch: Any) -> bytes:
     return "".join(lines.to_pylist()).encode()
 
 
-def json_values(column: Any) -> Any:
+def json_values(column: pa.Array) -> pa.Array:
     """Returns the JSON of each value. The common types need no loop in Python."""
     import pyarrow.compute as pc
 
