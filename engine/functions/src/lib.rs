@@ -57,6 +57,8 @@ pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
 #[doc(hidden)]
 pub use internal::assign::ASSIGN_V4;
+#[doc(hidden)]
+pub use internal::bucket::bucket_of;
 pub use internal::cast::{BINARY_LENGTH, Conversion, is_own_cast};
 pub use internal::change_weight::CHANGE_WEIGHT;
 #[doc(hidden)]
@@ -149,7 +151,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(any::functions());
     functions.extend(scalar::type_of::functions());
     functions.extend(change_weight::functions());
-    functions.push(internal::join_key::function());
+    functions.extend([internal::bucket::function(), internal::join_key::function()]);
     functions.extend(element::functions());
     functions.extend(scalar::current_watermark::functions());
     functions.extend(ordinality::functions());

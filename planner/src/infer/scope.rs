@@ -33,6 +33,9 @@ pub const DELTA_JOINS: [&str; 2] = ["joins of managed relations", "delta"];
 /// The same for the choice that drops rows before their join with the extreme of their window.
 pub(crate) const EXTREME_FILTERS: [&str; 2] = ["joins with the extremes of windows", "filtered"];
 
+/// The same for the choice that ranks the rows of a view in buckets first.
+pub(crate) const RANKED_BUCKETS: [&str; 2] = ["rankings without a key", "in buckets"];
+
 /// Infers tables from their files for the planner.
 pub trait Inference {
     /// Returns the table that the files of these options hold. The `path` is an absolute URL.

@@ -5,6 +5,7 @@
 pub(crate) mod arithmetic;
 pub(crate) mod as_written;
 pub(crate) mod assign;
+pub(crate) mod bucket;
 pub(crate) mod cast;
 pub(crate) mod change_weight;
 pub(crate) mod floor_cast;

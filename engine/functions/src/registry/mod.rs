@@ -99,6 +99,7 @@ const INTERNAL: &[&str] = &[
     BINARY_LENGTH,
     CAST_V2,
     FLINK_CAST,
+    super::internal::bucket::BUCKET_OF,
     CHANGE_WEIGHT,
     WITH_ORDINALITY,
     CHECKED_CHAIN,

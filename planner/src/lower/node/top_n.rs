@@ -1,4 +1,7 @@
 //! Lowers Top-N.
+//!
+//! A ranking of updating rows stores all of them, and only state with keys can spill. So a view ranks rows
+//! without a key twice: first within buckets of their hashes, and then the first rows of all buckets.
 
 use std::sync::Arc;
 
@@ -8,12 +11,21 @@ use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::wording::with_sql_types;
+use rainstorm_functions::bucket_of;
 
 use super::keyed::Ordered;
+use crate::infer::{RANKED_BUCKETS, choose};
 use crate::lower::relation::{Relation, field_of};
 use crate::lower::{EXPIRED_KEYS, Lowering};
-use crate::stream::{Derived, State, TopN, unaliased};
+use crate::stream::{Derived, State, TopN, is_arrival, unaliased};
+
+/// About how many rows the first ranking passes on, at most.
+const CANDIDATES_MAX: u64 = 1 << 15;
+/// With fewer buckets, the first ranking is not worth its cost.
+const BUCKETS_MIN: u64 = 16;
+const BUCKETS_MAX: u64 = 4096;
 
 impl Lowering<'_> {
     pub(in crate::lower) fn top_n(
@@ -22,7 +34,10 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let Ordered { input, keys, order_by } = self.ordered(below, &top.keys, &top.order_by)?;
+        let Ordered { input, keys, order_by } = match self.bucket(top, below) {
+            Some(bucket) => self.first_of_buckets(top, below, bucket)?,
+            None => self.ordered(below, &top.keys, &top.order_by)?,
+        };
         let changelog = node.properties.changes;
         let spec = TopNSpec {
             keys: keys.clone(),
@@ -52,6 +67,55 @@ impl Lowering<'_> {
             changelog,
         )?;
         Ok(if is_updating { self.without_watermark(rows) } else { rows })
+    }
+
+    /// Returns the bucket of an input row, if the rows are ranked in buckets first.
+    fn bucket(&self, top: &TopN, below: &Derived<'_>) -> Option<Expr> {
+        let (known, schema) = (&below.properties, below.plan.schema());
+        let count = (CANDIDATES_MAX / top.last.max(1)).min(BUCKETS_MAX);
+        // All versions of a key are in one bucket, so that they stay in order.
+        let key = known.upsert_keys.iter().min_by_key(|key| key.len()).cloned();
+        let key = key.unwrap_or_else(|| (0..schema.fields().len()).collect());
+        let is_useful = self.is_view
+            && self.version >= SemanticsVersion::V5
+            && top.keys.is_empty()
+            && known.changes == ChangelogMode::Retract
+            && !known.bounded
+            && !key.is_empty()
+            && count >= BUCKETS_MIN;
+        // A TTL would expire buckets, and each ranking would see another order of arrival.
+        let is_same = self.settings.state_ttl.or(self.longer_ttl).is_none()
+            && !top.order_by.iter().any(|sort| is_arrival(&sort.expr, schema, known));
+        let [subject, value] = RANKED_BUCKETS;
+        (is_useful && is_same).then(|| choose(subject, &|| Some(value.to_owned())))??;
+        let columns = key.into_iter().map(|column| Expr::from(schema.qualified_field(column)));
+        Some(bucket_of(count as u16, columns))
+    }
+
+    /// Keeps the rows that are within the last rank of their bucket. No other can be within it among all rows.
+    fn first_of_buckets(
+        &mut self,
+        top: &TopN,
+        below: &Derived<'_>,
+        bucket: Expr,
+    ) -> Result<Ordered> {
+        let Ordered { input, keys, order_by } = self.ordered(below, &[bucket], &top.order_by)?;
+        let spec = TopNSpec {
+            keys: keys.clone(),
+            order_by: order_by.clone(),
+            ranking: top.ranking,
+            offset: 0,
+            last: top.last,
+            numbered: false,
+            input: ChangelogMode::Retract,
+            emit: Emit::Changes,
+            window: None,
+            expects_one: false,
+            ttl: None,
+        };
+        let spec = OperatorSpec::TopN(spec);
+        let input = self.append_by_keys(input, &keys, spec, &[], ChangelogMode::Retract)?;
+        Ok(Ordered { input, keys: Vec::new(), order_by })
     }
 
     /// Builds the column for a partition key or sort key.
