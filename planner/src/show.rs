@@ -129,14 +129,16 @@ pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<Record
     filter_record_batch(rows, &compare(rows.column(0), &pattern)?)
 }
 
-/// Describes a table's columns.
-pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
+/// Describes a table's columns. `frozen` says of each whether it keeps the time at which its row arrived.
+pub(crate) fn describe_table(table: &TableDefinition, frozen: &[bool]) -> RecordBatch {
+    const FROZEN: &str = "uses the time of the row's arrival, which does not advance";
     let defaults = default_clauses(table);
-    let extras = |column: &Column| match &column.kind {
+    let extras = |index: usize, column: &Column| match &column.kind {
         ColumnKind::Physical => defaults
             .get(&column.name)
             .cloned()
             .or_else(|| table.coverage_of(&column.name))
+            .or_else(|| (frozen.get(index) == Some(&true)).then(|| FROZEN.to_owned()))
             .unwrap_or_default(),
         ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
@@ -149,10 +151,17 @@ pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
         Some((_, expr)) if table.event_time_path()[0] == column.name => expression_sql(expr),
         _ => String::new(),
     };
-    let rows = table.columns.iter().map(|column| {
+    let rows = table.columns.iter().enumerate().map(|(index, column)| {
         let nullable = column.nullable.to_string().to_uppercase();
         let data_type = column.declared.clone();
-        [column.name.clone(), data_type, nullable, key(column), extras(column), watermark(column)]
+        [
+            column.name.clone(),
+            data_type,
+            nullable,
+            key(column),
+            extras(index, column),
+            watermark(column),
+        ]
     });
     text_rows(["name", "type", "null", "key", "extras", "watermark"], rows)
 }

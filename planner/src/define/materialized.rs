@@ -113,17 +113,7 @@ impl Definer<'_> {
         view: &MaterializedView,
     ) -> Result<MaterializedView, SqlErrors> {
         let MaterializedView { table, query: text, record } = view;
-        let settings = Settings::of_view(&record.settings, session.settings.timeline());
-        let mut session =
-            Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
-        session.catalog.show_to(record);
-        session.catalog.show_external_tables(table, record);
-        let Some(Statement::Query(query)) =
-            parse_script_in(text, session.settings.is_postgres())?.pop().map(|it| it.statement)
-        else {
-            let message = "the text of a view is not a query";
-            return Err(SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into());
-        };
+        let (session, query) = reopened(session, view)?;
         let create = CreateView {
             name: Ident::new(&table.name),
             mode: CreateMode::default(),
@@ -133,6 +123,18 @@ impl Definer<'_> {
             comment: None,
         };
         self.define_materialized(&session, &create, Some(record.freshness()))
+    }
+
+    /// Returns for each column of a view whether it keeps the time at which its row arrived, if the session can
+    /// bind its query.
+    pub(crate) fn frozen_columns(
+        &self,
+        session: &Session,
+        view: &MaterializedView,
+    ) -> Option<Vec<bool>> {
+        let (session, query) = reopened(session, view).ok()?;
+        let context = self.context(&session);
+        query::frozen_columns(context, &resolve_query(context, &query).ok()?)
     }
 
     fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {
@@ -160,6 +162,25 @@ impl Definer<'_> {
             _ => Key::Hidden("UUID()"),
         })
     }
+}
+
+/// Returns the query of a view, and a session in which it has its meaning.
+fn reopened(
+    session: &Session,
+    view: &MaterializedView,
+) -> Result<(Session, Box<Query>), SqlErrors> {
+    let MaterializedView { table, query: text, record } = view;
+    let settings = Settings::of_view(&record.settings, session.settings.timeline());
+    let mut session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
+    session.catalog.show_to(record);
+    session.catalog.show_external_tables(table, record);
+    let Some(Statement::Query(query)) =
+        parse_script_in(text, session.settings.is_postgres())?.pop().map(|it| it.statement)
+    else {
+        let message = "the text of a view is not a query";
+        return Err(SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into());
+    };
+    Ok((session, query))
 }
 
 fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -> Materialization {

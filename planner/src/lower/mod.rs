@@ -42,9 +42,9 @@ use crate::error::{fail, unsupported};
 use crate::rejects::Rejects;
 use crate::settings::Settings;
 use crate::stream::{
-    ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
-    TimeFilter, TimeMark, TopN, Watermark, WindowTable, WithoutWatermark, derive, node_of,
-    unaliased,
+    ChangelogLines, ChangelogNormalize, ClockRow, Derived, Results, SessionTable, StateTtl,
+    TemporalTable, TimeFilter, TimeMark, TopN, Watermark, WindowTable, WithoutWatermark, derive,
+    node_of, unaliased,
 };
 
 /// Lowers one or more plans into a single job graph.
@@ -295,6 +295,9 @@ impl<'a> Lowering<'a> {
         }
         if let Some(mark) = node_of::<TimeMark>(plan) {
             return self.time_mark(mark, input);
+        }
+        if let Some(clock) = node_of::<ClockRow>(plan) {
+            return self.clock_row(&clock.value, plan.schema());
         }
         if node_of::<ChangelogLines>(plan).is_some() {
             return self.changelog_lines(node, input);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rainstorm_catalog::Relation;
+use rainstorm_catalog::{MaterializedView, Relation};
 use rainstorm_core::delta_join::DeltaJoin;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -18,18 +18,23 @@ use crate::{query, show};
 impl ScriptPlanner<'_> {
     pub(super) fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
         if let Some(table) = file_table(self.context(), name, &[], FileColumns::Omitted)? {
-            self.push(Step::Rows(show::describe_table(&table)));
+            self.push(Step::Rows(show::describe_table(&table, &[])));
             return Ok(());
         }
         if self.session.external_table(&name.value).is_some() {
             crate::privileges::check_external(name.span)?;
         }
         if let Some(table) = crate::infer::external_table(&self.session, name, &[])? {
-            self.push(Step::Rows(show::describe_table(&table)));
+            self.push(Step::Rows(show::describe_table(&table, &[])));
             return Ok(());
         }
         let rows = match self.relation(name)? {
-            Relation::Table(table) => show::describe_table(table),
+            Relation::Table(table) => {
+                let view = MaterializedView::of(table);
+                let frozen =
+                    view.and_then(|view| self.definer(false).frozen_columns(&self.session, &view));
+                show::describe_table(table, &frozen.unwrap_or_default())
+            }
             Relation::View(view) => {
                 let schema = query::view_schema(self.context(), view, name.span)?;
                 show::describe_schema(&schema)

@@ -408,7 +408,7 @@ pub(super) fn job(
     }
     let (mut graph, bounded, mut warnings) = lowering.finish().map_err(of_job)?;
     let about_time = |plan| time_predicates::warning(plan, settings.is_view()).ok()?;
-    warnings.extend(plans.filter(|_| !bounded).find_map(about_time));
+    warnings.extend(plans.filter(|_| !bounded || settings.is_view()).find_map(about_time));
     let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
     let once = sources.filter(|source| is_read_once(&source.connector, &source.options));
     for SourceSpec { table, .. } in once {

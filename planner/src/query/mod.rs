@@ -223,6 +223,7 @@ pub(crate) fn query_schema(
     query: &Query,
 ) -> Result<SchemaRef, SqlErrors> {
     let plan = bind_query(context, query)
+        .and_then(|plan| time_predicates::with_calendars(plan, context))
         .and_then(|plan| analyze(plan, Engine::Streaming, context))
         .map_err(|error| from_datafusion_in_query(&error, context, query))?;
     Ok(Arc::clone(plan.schema().inner()))
@@ -243,6 +244,11 @@ pub(crate) fn view_schema(
         .and_then(|plan| analyze(plan, Engine::Streaming, context).map_err(in_view))
         .map_err(|error| from_datafusion(&error, named))?;
     Ok(Arc::clone(plan.schema().inner()))
+}
+
+/// Returns for each column of a view's query whether it keeps the time at which its row arrived.
+pub(crate) fn frozen_columns(context: QueryContext<'_>, query: &Query) -> Option<Vec<bool>> {
+    system::bind(context, query, true).ok().as_ref().map(time_predicates::frozen_columns)
 }
 
 fn select_job(

@@ -18,8 +18,8 @@ use crate::lower::Coverage;
 use crate::python::called_functions;
 use crate::settings::RuntimeMode;
 use crate::stream::{
-    AsOf, EmitPolicy, Pinned, Recognize, Results, SessionTable, TemporalTable, Watermark, derive,
-    goes_by_arrival, node_of, unaliased,
+    AsOf, ClockRow, EmitPolicy, Pinned, Recognize, Results, SessionTable, TemporalTable, Watermark,
+    derive, goes_by_arrival, node_of, unaliased,
 };
 use crate::walk::any_part;
 
@@ -112,6 +112,10 @@ impl Inputs {
                 _ if is_as_of || node_of::<Pinned>(node).is_some() => {}
                 // The logs have a watermark, which matters only to the nodes that use it.
                 _ if node_of::<Watermark>(node).is_some() && reads_system(node) => {}
+                _ if node_of::<ClockRow>(node).is_some() => {
+                    inputs.are_files = false;
+                    inputs.unbounded.get_or_insert_with(|| "the clock".to_owned());
+                }
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 other => inputs.are_files &= !orders_by_arrival(other)?,
             }

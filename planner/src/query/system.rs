@@ -78,7 +78,7 @@ fn fill(context: QueryContext<'_>, plan: LogicalPlan, follows: bool) -> Result<L
         Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
     })?;
     if context.session.settings.follows_clock() {
-        return make_continuous(filled.data, context.semantics().version);
+        return make_continuous(filled.data, context);
     }
     Ok(filled.data)
 }

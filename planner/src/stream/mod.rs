@@ -11,6 +11,7 @@ mod aggregate;
 mod as_of;
 mod changes;
 mod check;
+mod clock_row;
 mod conjuncts;
 mod deduplication;
 mod emit;
@@ -40,6 +41,7 @@ pub(crate) use aggregate::{GroupWindow, emission};
 pub(crate) use as_of::{AsOf, PROCTIME, TemporalTable, as_of, version_time};
 pub(crate) use changes::{ChangelogLines, ChangelogNormalize, Normalization};
 pub(crate) use check::check;
+pub(crate) use clock_row::ClockRow;
 pub(crate) use conjuncts::{AsOfCondition, Comparison, conjuncts};
 pub(crate) use deduplication::waits_above_deduplication;
 pub(crate) use emit::{EmitPolicy, Firing};
@@ -157,9 +159,11 @@ fn derive_by<'p>(plan: &'p LogicalPlan, rule: Rule<'_>) -> Result<Derived<'p>> {
     Ok(Derived { plan, properties, inputs })
 }
 
-/// Returns whether a node keeps its comparison with the current time up to date.
+/// Returns whether a node keeps its use of the current time up to date.
 pub(crate) fn follows_clock(node: &LogicalPlan) -> bool {
-    node_of::<TimeFilter>(node).is_some() || node_of::<TimeMark>(node).is_some()
+    node_of::<TimeFilter>(node).is_some()
+        || node_of::<TimeMark>(node).is_some()
+        || node_of::<ClockRow>(node).is_some()
 }
 
 /// Returns the time attribute that a column of a bound plan is, if any.

@@ -20,6 +20,7 @@ use rainstorm_core::time::{Zone, instant_type};
 use rainstorm_core::wording::describe_ms;
 
 use super::changes::{ChangelogLines, ChangelogNormalize};
+use super::clock_row::ClockRow;
 use super::pinned::{Pinned, Sealed};
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
@@ -113,6 +114,7 @@ unordered!(
     TopN,
     ChangelogLines,
     TimeMark,
+    ClockRow,
     TemporalJoin,
     Recognize,
     Recursion,
@@ -155,6 +157,7 @@ known_nodes!(
     ChangelogLines,
     TimeFilter,
     TimeMark,
+    ClockRow,
     TemporalJoin,
     Recognize,
     Recursion,

@@ -17,7 +17,7 @@ use sqlparser::tokenizer::Span;
 use super::extract::{self, columns_of};
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
-use crate::stream::{Sealed, node_of};
+use crate::stream::{ClockRow, Sealed, node_of};
 use crate::walk::is_subquery;
 
 const IS_PAIRED: &str = "is paired";
@@ -90,7 +90,9 @@ pub(super) fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     let mut varies = false;
     plan.walk_with_subqueries(|node| {
         varies |= matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Window(_));
-        varies |= node.expressions().iter().any(Expr::is_volatile);
+        // All copies of the clock's row change at the same tick.
+        varies |=
+            node_of::<ClockRow>(node).is_none() && node.expressions().iter().any(Expr::is_volatile);
         if let Some(Sealed { plan }) = node_of(node) {
             varies |= !is_repeatable(plan)?;
         }

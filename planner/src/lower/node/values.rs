@@ -1,7 +1,7 @@
 //! Lowers VALUES without a connector of its own.
 //!
 //! A `datagen` source generates the row numbers, and one CASE per column maps each number to its
-//! value.
+//! value. The row of the clock comes from an operator, behind a source that has no rows and never ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use datafusion::logical_expr::{EmptyRelation, Expr, Operator, Values};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{self, Column, Literal};
 use rainstorm_core::OperatorId;
-use rainstorm_core::graph::{ChangelogMode, SourceSpec};
+use rainstorm_core::graph::{ChangelogMode, ClockRowSpec, SourceSpec};
 
-use crate::lower::flow::{FlowKind, FlowNode};
+use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port};
 use crate::lower::relation::Relation;
 use crate::lower::{Lowering, constant};
 
@@ -36,6 +36,25 @@ impl Lowering<'_> {
         self.generated(rows, &empty.schema)
     }
 
+    pub(in crate::lower) fn clock_row(
+        &mut self,
+        value: &Expr,
+        schema: &DFSchemaRef,
+    ) -> Result<Relation> {
+        let options = [("rows", ""), ("bounded", "false")];
+        let options = options.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let endless = self.source_of_numbers("values", options.into());
+        let node = self.flow.add(FlowNode {
+            kind: FlowKind::Operator(ClockRowSpec { value: constant(value)? }.into()),
+            ports: vec![Port { from: vec![endless], distribution: Distribution::Single }],
+            schema: Arc::clone(schema.inner()),
+            changelog: ChangelogMode::Retract,
+            parallelism: 1,
+            partitioned: None,
+        });
+        Ok(Relation::of_node(node, 1))
+    }
+
     fn generated(&mut self, rows: &[Vec<Expr>], schema: &DFSchemaRef) -> Result<Relation> {
         let numbers = self.numbers(rows.len());
         let relation = Relation::of_node(numbers, 0);
@@ -54,7 +73,6 @@ impl Lowering<'_> {
 
     /// Adds a source that generates the integers from 1.
     fn numbers(&mut self, rows: usize) -> crate::lower::FlowId {
-        let schema = Arc::new(Schema::new(vec![Field::new(NUMBER, DataType::Int64, false)]));
         let option = |key: &str, value: String| (key.to_owned(), value);
         let options = BTreeMap::from([
             option("rows-per-second", "100000000".to_owned()),
@@ -63,11 +81,20 @@ impl Lowering<'_> {
             option(&format!("fields.{NUMBER}.start"), "1".to_owned()),
             option(&format!("fields.{NUMBER}.end"), rows.max(1).to_string()),
         ]);
+        self.source_of_numbers("datagen", options)
+    }
+
+    fn source_of_numbers(
+        &mut self,
+        connector: &str,
+        options: BTreeMap<String, String>,
+    ) -> crate::lower::FlowId {
+        let schema = Arc::new(Schema::new(vec![Field::new(NUMBER, DataType::Int64, false)]));
         self.flow.add(FlowNode {
             kind: FlowKind::Source(Box::new(SourceSpec {
                 id: OperatorId(0),
                 table: SourceSpec::VALUES.to_owned(),
-                connector: "datagen".to_owned(),
+                connector: connector.to_owned(),
                 options,
                 table_schema: Arc::clone(&schema) as _,
                 schema: Arc::clone(&schema) as _,

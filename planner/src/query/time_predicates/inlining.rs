@@ -30,7 +30,7 @@ pub(super) fn inline_current_time(node: LogicalPlan) -> Result<Transformed<Logic
 
 /// Replaces the parts of an expression that are computed from the current time by their definitions. The inputs
 /// get the further columns that these need.
-fn inlined(expr: Expr, inputs: &mut [LogicalPlan]) -> Result<Transformed<Expr>> {
+pub(super) fn inlined(expr: Expr, inputs: &mut [LogicalPlan]) -> Result<Transformed<Expr>> {
     expr.rewrite_up(|part| {
         let found = match &part {
             Expr::Column(column) => {

@@ -11,7 +11,9 @@
 //!
 //! Any other such comparison becomes a column, which a `TimeMark` appends to the input.
 
+mod calendars;
 mod comparisons;
+mod frozen;
 mod inlining;
 
 use std::sync::Arc;
@@ -29,24 +31,28 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
+use self::calendars::advance_calendars;
 use self::comparisons::{compares_with_time, comparisons_of, is_time_call, with_one_change};
+pub(super) use self::frozen::frozen_columns;
 use self::inlining::inline_current_time;
 use super::recent::reads_system;
+use crate::context::QueryContext;
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
 use crate::stream::{Results, TimeFilter, TimeMark, derive, follows_clock, plan_of};
 use crate::visit::Rewrite as _;
 use crate::walk::{any_part, has_expression, parts_of};
 
-/// Makes the comparisons with the current time in a bound plan follow the clock.
+/// Makes the comparisons with the current time in a bound plan follow the clock, and the calendars of a view.
 ///
 /// # Errors
 /// `Unsupported` if one of them cannot. One that reads the time through a column is then left as it is.
-pub(super) fn make_continuous(plan: LogicalPlan, version: SemanticsVersion) -> Result<LogicalPlan> {
+pub(super) fn make_continuous(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
     if !has_expression(&plan, is_time_call)? {
         return Ok(plan);
     }
-    let has_marks = version >= SemanticsVersion::V5;
+    let has_marks = context.semantics().version >= SemanticsVersion::V5;
+    let plan = with_calendars(plan, context)?;
     let continuous = |plan: LogicalPlan| plan.rewrite_up(|node| follow_clock(node, has_marks));
     let rewritten = plan.rewrite_up(|node| {
         let inlined = has_marks.then(|| inline_current_time(node.clone()).ok()).flatten();
@@ -59,13 +65,28 @@ pub(super) fn make_continuous(plan: LogicalPlan, version: SemanticsVersion) -> R
     Ok(rewritten.data)
 }
 
+/// Makes the calendars of a bound plan follow the clock, if it is that of a view.
+///
+/// # Errors
+/// If an argument of a series has no type.
+pub(super) fn with_calendars(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
+    let has_calendars = context.session.settings.is_view()
+        && context.semantics().version >= SemanticsVersion::V5
+        && has_expression(&plan, is_time_call)?;
+    if !has_calendars {
+        return Ok(plan);
+    }
+    Ok(plan.rewrite_up(|node| advance_calendars(node, context.functions))?.data)
+}
+
 /// Returns the warning about the current time for an unbounded job, which may be that of a view.
 pub(super) fn warning(plan: &LogicalPlan, is_view: bool) -> Result<Option<String>> {
     let (is_meant, message): (fn(&LogicalPlan) -> Result<bool>, _) = if is_view {
         (
             |node| Ok(any_part(node, is_time_call)? && !follows_clock(node)),
             "the current time is evaluated once for each row here, and then does not advance; \
-             only a comparison such as ts > NOW() - INTERVAL '5' MINUTE follows the clock",
+             only a comparison such as ts > NOW() - INTERVAL '5' MINUTE and a series from \
+             a truncated time follow the clock",
         )
     } else {
         (

@@ -154,6 +154,29 @@ async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
             WHERE (starts AT TIME ZONE current_setting('timezone'))::date < current_date - 1",
             [2, 7],
         ),
+        (
+            "sum(id) FROM generate_series(current_date - 2, current_date, interval '1 day') AS days(day) \
+            LEFT JOIN passes ON starts::date = day::date",
+            [1, 4],
+        ),
+        (
+            "count(*) FROM generate_series((SELECT min(starts)::date FROM passes), current_date, interval '1 day')",
+            [91, 94],
+        ),
+        (
+            "count(*) FROM passes, LATERAL generate_series(starts::date, current_date, '1 day')",
+            [92, 101],
+        ),
+        (
+            "sum(id) FROM (SELECT current_date - n AS day FROM generate_series(0, 2) n) AS days \
+            LEFT JOIN passes ON starts::date = day",
+            [1, 4],
+        ),
+        (
+            "max((SELECT sum(id) FROM passes WHERE starts < day)) \
+            FROM generate_series(current_date - 1, current_date, '1 day') AS days(day)",
+            [2, 7],
+        ),
     ];
     for (index, (query, _)) in views.iter().enumerate() {
         run(&format!("CREATE MATERIALIZED VIEW v{index} AS SELECT {query}")).await;
@@ -169,5 +192,10 @@ async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
             );
         }
     }
+    let stamped = run("CREATE MATERIALIZED VIEW stamped AS SELECT id, age, age > interval '1 day' AS old FROM ages").await;
+    assert!(stamped.warnings.concat().contains("does not advance"), "{stamped:?}");
+    let described = run("DESCRIBE stamped").await.rows();
+    let frozen: Vec<_> = described.lines().filter(|line| line.contains("arrival")).collect();
+    assert!(matches!(frozen[..], [line] if line.starts_with("| age ")), "{described}");
     testbed.stop().await;
 }

@@ -19,6 +19,7 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+pub use self::changelog::clock_row::ClockRowSpec;
 #[doc(hidden)]
 pub use self::changelog::collect_errors::CollectErrorsSpec;
 pub use self::changelog::complete::ChangelogCompleteSpec;
@@ -159,7 +160,10 @@ impl OperatorSpec {
     #[must_use]
     pub fn compares_with_clock(&self) -> bool {
         matches!(self, Self::TimeFilter(_))
-            || matches!(self.extension(), Some(ExtensionSpec::TimeMark(_)))
+            || matches!(
+                self.extension(),
+                Some(ExtensionSpec::TimeMark(_) | ExtensionSpec::ClockRow(_))
+            )
     }
 
     /// Returns whether the operator holds rows or results by event-time window.
@@ -335,5 +339,7 @@ operators! {
         UpdatingSessionAssign(UpdatingSessionAssignSpec),
         /// Appends the value of a comparison with the current time, and keeps it up to date.
         TimeMark(TimeMarkSpec),
+        /// Keeps one row with a value of the current time up to date.
+        ClockRow(ClockRowSpec),
     }
 }

@@ -1,5 +1,6 @@
 //! Operators that convert between changelogs and upserts, or turn the passing of time into changes.
 
+pub(super) mod clock_row;
 pub(super) mod collect_errors;
 pub(super) mod complete;
 pub(super) mod drop_update_before;

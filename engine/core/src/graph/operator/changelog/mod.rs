@@ -1,5 +1,6 @@
 //! The specs of the operators that convert between changelogs and upserts, or change rows by time.
 
+pub(super) mod clock_row;
 pub(super) mod collect_errors;
 pub(super) mod complete;
 pub(super) mod drop_update_before;
