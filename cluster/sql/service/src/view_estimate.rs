@@ -11,6 +11,7 @@ use rainstorm_core::graph::{JobGraph, SourceSpec};
 use rainstorm_core::{OperatorId, Result};
 use rainstorm_relation::Snapshot;
 use rainstorm_runtime::estimate::{Estimate, Sample, estimate};
+use rainstorm_runtime::operator::costs_of_a_change;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
 /// What the stored inputs tell about a view.
@@ -76,7 +77,8 @@ impl Measured {
 
     /// Runs the operators on the samples, and returns the lines for EXPLAIN.
     pub(crate) fn describe(&self, graph: &JobGraph) -> String {
-        let Estimate { rows, states } = estimate(&graph.dataflow(), &self.samples);
+        let nodes = graph.dataflow();
+        let Estimate { rows, states } = estimate(&nodes, &self.samples);
         let mut lines = vec![format!("rows of the result: {}", figure(rows, |it| it.to_string()))];
         let state = |(title, bytes): &(_, _)| format!("state of {title}: {}", figure(*bytes, size));
         lines.extend(states.iter().map(state));
@@ -88,6 +90,7 @@ impl Measured {
         let new = self.indexes.values().filter(|index| !index.exists).map(|index| index.bytes);
         lines.push(format!("all state: {}", figure(state, size)));
         lines.push(format!("all new indexes: {}", size(new.sum())));
+        lines.extend(costs_of_a_change(&nodes).iter().map(|cost| format!("one change: {cost}")));
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let unsampled =
             sources.filter(|it| it.query.is_none() && !self.samples.contains_key(&it.id));

@@ -58,3 +58,58 @@ async fn explain_estimates_the_result_the_state_and_the_indexes() {
     let plan = cluster.sql(unknown).await.concat();
     assert!(plan.contains("all state: unknown") && plan.contains("not sampled: table 'alarms'"));
 }
+
+#[tokio::test]
+async fn explain_names_what_a_change_may_have_to_recompute() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.sql("CREATE TABLE t (id INT PRIMARY KEY, n INT)").await;
+    for (query, expected) in [
+        ("SUM(n) AS s, MAX(n) AS m, MEDIAN(n) AS middle FROM t", None),
+        ("LAG(n) OVER (ORDER BY id) AS earlier FROM t", None),
+        ("ARRAY_AGG(n) AS ns FROM t", Some("array_agg handles all rows of its group")),
+        (
+            "RANK() OVER (ORDER BY n) AS r FROM t",
+            Some("rank may recompute all rows of its partition"),
+        ),
+    ] {
+        let plan =
+            cluster.sql(&format!("EXPLAIN CREATE MATERIALIZED VIEW v AS SELECT {query}")).await;
+        let cost = plan.iter().find_map(|line| line.strip_prefix("one change: "));
+        assert_eq!(cost, expected, "{plan:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_ranking_without_a_key_is_computed_in_buckets_that_can_spill() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let script = "
+        SET 'table.sql-dialect' = 'postgres';
+        CREATE TABLE t (id bigint PRIMARY KEY, n bigint);
+        INSERT INTO t SELECT n, n % 1000 FROM generate_series(1, 30000) n";
+    cluster.sql(script).await;
+    let queries = [
+        "SELECT id, n FROM t ORDER BY n DESC, id LIMIT 100 OFFSET 5",
+        "SELECT n + 1 AS m FROM t ORDER BY n LIMIT 70",
+        "SELECT id, RANK() OVER (ORDER BY n) AS r FROM t QUALIFY r <= 40",
+        "SELECT id, DENSE_RANK() OVER (ORDER BY n) AS r FROM t QUALIFY r <= 2",
+    ];
+    for (index, query) in queries.iter().enumerate() {
+        let view = format!("CREATE MATERIALIZED VIEW v{index} AS {query}");
+        let plan = cluster.sql(&format!("SET 'parallelism.default' = '2'; EXPLAIN {view}")).await;
+        let spills = |line: &String| line.contains("TopN: ") && !line.contains("cannot spill");
+        assert!(plan.iter().any(spills), "{plan:?}");
+        cluster.sql(&format!("SET 'parallelism.default' = '2'; {view}")).await;
+    }
+    for change in
+        ["UPDATE t SET n = 999 - n WHERE id % 7 = 0", "DELETE FROM t WHERE n > 990 OR n < 3"]
+    {
+        cluster.sql(&format!("{change}; FLUSH")).await;
+        for (index, query) in queries.iter().enumerate() {
+            let mut found = cluster.sql(&format!("SELECT * FROM v{index}")).await;
+            let mut expected = cluster.sql(query).await;
+            found.sort();
+            expected.sort();
+            assert_eq!(found, expected, "{query}");
+        }
+    }
+}

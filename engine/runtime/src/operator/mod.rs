@@ -9,7 +9,7 @@
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `pattern` | MatchRecognize |
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter, TimeMark, CollectErrors |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, NetChanges, TimeFilter, TimeMark, ClockRow, CollectErrors |
 //! | `recursion` | Recursion |
 //!
 //! `spilling` wraps a keyed operator, so that its state may exceed the memory budget. `failures`
@@ -21,6 +21,7 @@ mod aggregate;
 pub(crate) mod batch_watermark;
 mod build;
 mod changelog;
+mod costs;
 pub(crate) mod failures;
 mod join;
 mod late_rows;
@@ -50,6 +51,8 @@ pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
 pub(crate) use changelog::collect_errors::skipped_rows;
+#[doc(hidden)]
+pub use costs::costs_of_a_change;
 #[doc(hidden)]
 pub use failures::can_fail;
 pub(crate) use join::delta_join::DeltaJoin;

@@ -93,6 +93,10 @@ impl Fallback {
 }
 
 impl GroupAccumulator for Fallback {
+    fn handles_all_rows(&self) -> bool {
+        self.aggregate.state_fields().iter().any(|field| field.data_type().is_list())
+    }
+
     fn grow(&mut self, groups: usize) {
         self.groups.grow(groups, || None);
     }

@@ -83,6 +83,11 @@ pub(crate) trait GroupAccumulator: Send {
     /// Returns an estimate of the memory in use, in bytes.
     fn memory_bytes(&self) -> usize;
 
+    /// Returns whether reading or saving a changed group takes time for each of its rows.
+    fn handles_all_rows(&self) -> bool {
+        false
+    }
+
     /// Returns the stored values, if those of a large group can be saved as changes.
     fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
         None

@@ -162,6 +162,10 @@ impl GroupAccumulator for Recomputed {
         self.rows.memory_bytes() + self.cached_bytes
     }
 
+    fn handles_all_rows(&self) -> bool {
+        !self.aggregate.is_incremental()
+    }
+
     fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
         self.rows.value_lists()
     }

@@ -16,7 +16,7 @@ use crate::state::table::ordered_groups::OrderedGroups;
 
 /// Returns how many rows before or after its own a call's result depends on at most. `None` means
 /// that it may depend on all rows of the group.
-pub(super) fn reach(call: &OverCall) -> Option<usize> {
+pub(crate) fn reach(call: &OverCall) -> Option<usize> {
     let is_exact = match aggregate_name(call.function.name()) {
         "lead" | "lag" if call.ignore_nulls => return None,
         "lead" | "lag" => {

@@ -1,6 +1,6 @@
 //! `OverAggregate`: `OVER` functions with any frame, order and changelog mode.
 
-mod affected_rows;
+pub(crate) mod affected_rows;
 mod cumulative;
 
 use std::cmp::Ordering;
