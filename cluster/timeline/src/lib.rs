@@ -15,6 +15,7 @@
 //! - `indexing`: builds and deletes the stored runs of indexes
 //! - `versioned`: holds a compaction back until temporal joins have read all versions
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
+//! - `view_check`: the interface of a check of a view's changes
 //! - `written`: the rows that have been written while transactions are open, without I/O
 //! - `keyed`: the keyed store, a cache of rows
 //! - `group`: divides the commits of one record among its timestamps, without I/O
@@ -51,6 +52,7 @@ mod succession;
 mod tests;
 mod timeline;
 mod versioned;
+mod view_check;
 mod view_errors;
 mod views;
 mod write;
@@ -70,6 +72,7 @@ pub use self::read::{Behind, Moment};
 pub use self::state::record::{CatalogHead, Checkpoint, Input, ViewSpec};
 pub use self::succession::HeldView;
 pub use self::timeline::Timeline;
+pub use self::view_check::ViewCheck;
 pub use self::views::{ViewCommit, ViewJob};
 pub use self::write::{Access, Locks, Write};
 pub use self::written::{RecentWrites, WriteMark, WriteWatch, WrittenRows};

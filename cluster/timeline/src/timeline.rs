@@ -26,6 +26,7 @@ use crate::log::{Log, Refusal, superseded};
 use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
 use crate::state::State;
 use crate::state::record::{Entries, Entry, Record, VERSION_4};
+use crate::view_check::ViewCheck;
 use crate::written::RecentWrites;
 
 /// A record takes no more writes once it has this many bytes of rows.
@@ -97,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) readers: BTreeMap<DemandId, Answer>,
     /// The jobs of views, each with a number that no earlier job has.
     pub(crate) jobs: BTreeMap<RelationId, (u64, mpsc::UnboundedSender<Timestamp>)>,
+    /// The checks of the views that have one, by their URLs.
+    pub(crate) checks: BTreeMap<String, Arc<dyn ViewCheck>>,
     /// The last number of a job or a follower.
     pub(crate) last_number: u64,
 }
@@ -136,6 +139,7 @@ impl Timeline {
                 state: State::new(summary),
                 readers,
                 jobs,
+                checks: BTreeMap::new(),
                 last_number: 0,
             }),
             commits,

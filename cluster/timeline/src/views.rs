@@ -15,6 +15,7 @@ use crate::schedule::{Outcome, RelationId};
 use crate::state::record::{Checkpoint, Entry, ViewSpec};
 use crate::state::refreshes::REFRESHES_MAX;
 use crate::timeline::{Shared, Timeline};
+use crate::view_check::ViewCheck;
 
 /// A checkpoint of a view, with its output.
 #[derive(Debug, Clone)]
@@ -119,7 +120,7 @@ impl ViewJob {
     ///
     /// # Errors
     /// `Storage` if the disks are full; nothing is committed, and the tick must be abandoned. Any other
-    /// error means that this master no longer leads, or that the view has been dropped.
+    /// error means that this master no longer leads, that the view has been dropped, or that its check has failed.
     pub fn commit(&self, commit: ViewCommit) -> impl Future<Output = Result<()>> + Send + use<> {
         self.commit_when(std::future::ready(Ok(commit)))
     }
@@ -150,6 +151,10 @@ impl ViewJob {
             let current = timeline.shared().jobs.get(&attachment.id).map(|(number, _)| *number);
             if current != Some(attachment.number) {
                 return Err(dropped(&url));
+            }
+            let check = timeline.shared().checks.get(&url).cloned();
+            if let Some(check) = check {
+                check.check(timeline.latest(&url)?, parts.clone()).await?;
             }
             let mut entries =
                 Vec::from_iter(timeline.shared().state.errors_entry(&url, tick, number, errors));
@@ -271,6 +276,15 @@ impl Timeline {
         });
         let attachment = Attachment { timeline: Arc::clone(self), url: url.to_owned(), id, number };
         Ok(ViewJob { attachment: Arc::new(attachment), ticks, takes_each_refresh: false })
+    }
+
+    /// Sets or removes the check of a view's commits. It is not stored, so each leader sets it.
+    pub fn set_check(&self, url: &str, check: Option<Arc<dyn ViewCheck>>) {
+        let checks = &mut self.shared().checks;
+        match check {
+            Some(check) => checks.insert(url.to_owned(), check),
+            None => checks.remove(url),
+        };
     }
 
     /// Gives a view a tick before its period ends, even if no input has changed.

@@ -210,7 +210,8 @@ fn foreign_key(
             && columns.iter().all(|column| key.referenced.contains(column))
     };
     if !is_referenced(&primary)
-        && !other.unique_indexes().any(|index| is_referenced(&index.columns))
+        && (other.is_materialized_view()
+            || !other.unique_indexes().any(|index| is_referenced(&index.columns)))
     {
         let message = format!(
             "table '{}' has no key or unique index that matches the foreign key",

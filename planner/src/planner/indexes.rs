@@ -77,10 +77,10 @@ impl ScriptPlanner<'_> {
         name: &Ident,
     ) -> Result<(), SqlErrors> {
         self.indexable(name)?;
-        if !is_writable(table) {
+        if !is_writable(table) && !table.is_materialized_view() {
             let message = format!("a unique index on '{}' is not supported", table.name);
             return Err(unsupported(name.span, message)
-                .with_help("only a table that statements write can refuse rows")
+                .with_help("only an ordinary table or a materialized view can refuse rows")
                 .into());
         }
         // The rows are checked before any step of the script runs.

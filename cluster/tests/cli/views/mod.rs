@@ -14,6 +14,7 @@ mod sinks;
 mod statements;
 mod subscribe;
 mod ticks;
+mod unique;
 
 /// A freshness that keeps the tests short.
 const FRESH: &str = "FRESHNESS = INTERVAL '0.2' SECOND";

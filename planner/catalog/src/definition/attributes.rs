@@ -193,7 +193,10 @@ impl TableDefinition {
             (self.has_enforced_key(), "an enforced PRIMARY KEY"),
             (!self.constraints.checks.is_empty(), "a CHECK constraint"),
             (!self.constraints.identities.is_empty(), "an identity column"),
-            (self.unique_indexes().next().is_some(), "a unique index"),
+            (
+                !self.is_materialized_view() && self.unique_indexes().next().is_some(),
+                "a unique index",
+            ),
             (declared().any(|column| column.is_required), "a column that was made NOT NULL"),
             (
                 self.kind == TableKind::Plain

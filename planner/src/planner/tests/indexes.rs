@@ -86,7 +86,6 @@ fn constraints_are_indexes_that_are_stored_and_copied() {
 fn unsupported_indexes_are_refused_by_name() {
     let (mut session, mut text) = (session_with(TimelineUse::Reads, DEFINITIONS), String::new());
     for statement in [
-        "CREATE UNIQUE INDEX ON v (n)",
         "CREATE UNIQUE INDEX ON t (a) NULLS NOT DISTINCT",
         "INSERT INTO t (a) VALUES (1); CREATE UNIQUE INDEX ON t (a)",
         "CREATE TABLE u (a INT UNIQUE) WITH ('connector' = 'datagen')",

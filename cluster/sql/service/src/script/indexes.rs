@@ -1,7 +1,8 @@
-//! Checks the rows of a table that gets a unique index, and has the runs of changed indexes built.
+//! Checks the rows of a table or view that gets a unique index, and has the runs of changed indexes built.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
@@ -21,6 +22,9 @@ use crate::planning::Planned;
 use crate::session::locks::{Lock, Owner, TableId};
 use crate::session::uncommitted::changed_tables;
 use crate::statements::Listing;
+
+/// How long the check of a view's rows waits for the changes of its inputs.
+const VIEW_WAIT: Duration = Duration::from_secs(30);
 
 /// Keeps writers away from the tables that get unique indexes. Once it is dropped, those that have been
 /// planned without these indexes are planned again.
@@ -112,6 +116,19 @@ impl Scripts {
             (self.timeline().await?, planned.transaction_limits().lock_timeout);
         let mut urls = Vec::new();
         for (table, index) in indexes {
+            let context = self.node.connectors.clone();
+            if timeline.is_view(table.url()) {
+                // Its own ticks check what it lacks after this wait.
+                let moment =
+                    timeline.read(&[Arc::clone(&table)], timeline.now(), VIEW_WAIT).await?;
+                for stored in moment.snapshots.into_values() {
+                    let (table, index, context) =
+                        (Arc::clone(&table), index.clone(), context.clone());
+                    offload(async move { check_stored(&table, &stored, &index, &context).await })
+                        .await?;
+                }
+                continue;
+            }
             let wanted = Lock::Table(TableId::of(table.url()), LockMode::Share);
             locks.acquire(wanted, &table.name, &self.node.clock, timeout).await?;
             if let Some(job) = self.running_writer(table.url()) {
@@ -128,7 +145,6 @@ impl Scripts {
                 // The commit of a transaction notes the alteration itself.
                 None => urls.push(table.url().to_owned()),
             }
-            let context = self.node.connectors.clone();
             offload(async move { check_stored(&table, &stored, &index, &context).await }).await?;
         }
         Ok(NewConstraints {
@@ -154,8 +170,9 @@ impl Scripts {
         for (sink, url) in sinks.filter_map(|sink| Some((sink, managed_url(sink)?))) {
             // A script that needs no catalog still runs if that cannot be read.
             let Ok(snapshot) = self.planner.catalog.snapshot().await else { break };
-            let tables: Vec<_> =
-                snapshot.catalog.tables().filter(|table| is_stored_at(table, url)).collect();
+            // The job of a view is checked at each of its commits.
+            let tables = snapshot.catalog.tables().filter(|table| !table.is_materialized_view());
+            let tables: Vec<_> = tables.filter(|table| is_stored_at(table, url)).collect();
             if let Some(index) = tables.iter().find_map(|table| table.unique_indexes().next()) {
                 let (table, index) = (&sink.table, &index.name);
                 let message = format!(

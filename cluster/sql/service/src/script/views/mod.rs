@@ -16,6 +16,7 @@
 //! - `inputs`: whether it can continue to follow its tables
 //! - `moving`: when a build of release 0.2 moves to the timeline
 //! - `origins`: whether a new build would lose rows
+//! - `unique`: checks its unique indexes
 //! - `forbidden`: whether it must not run
 //! - `builds`: what the leader knows of each build
 
@@ -37,6 +38,7 @@ mod seed;
 pub(crate) mod status;
 mod steps;
 mod stored;
+mod unique;
 mod wait;
 pub(super) mod warnings;
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_catalog::{Catalog, Index, Materialization, TableDefinition};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_master::registry::job::Job;
@@ -21,6 +21,7 @@ use super::drafts::after_handovers;
 use super::facts::{Facts, Newest};
 use super::origins::not_rebuilt;
 use super::stored::StoredBuild;
+use super::unique::{UniqueRows, indexes_of};
 use super::wait::wait_for;
 use crate::script::pipelines::Pipelines;
 
@@ -36,6 +37,8 @@ pub(super) struct Reconciler {
     job_changes: Option<watch::Receiver<()>>,
     /// The definitions with which the job was last compared.
     configured: Vec<Arc<TableDefinition>>,
+    /// The unique indexes that the timeline checks.
+    unique: Vec<Index>,
 }
 
 impl Reconciler {
@@ -62,6 +65,7 @@ impl Reconciler {
             job: None,
             job_changes: None,
             configured: Vec::new(),
+            unique: Vec::new(),
         };
         reconciler.take_steps().await;
     }
@@ -85,6 +89,7 @@ impl Reconciler {
             let job = self.job.as_deref().zip(self.job_changes.as_mut());
             wait_for(wait, job, &self.pipelines.node.clock, &self.build, &self.timeline).await;
         }
+        self.set_unique(Vec::new());
         lock(&self.pipelines.views.builds).remove(&self.build.name);
         self.build.removed.cancel();
     }
@@ -101,6 +106,9 @@ impl Reconciler {
             Role::Newest(view, record) => Some(Newest { view, record, catalog }),
             _ => None,
         };
+        if let Some(newest) = newest {
+            self.set_unique(indexes_of(newest.view, catalog));
+        }
         let mut event = self.woken(&role, catalog).await?;
         loop {
             event = match self.handle(event, newest.map(|newest| newest.view.name.as_str())) {
@@ -113,6 +121,14 @@ impl Reconciler {
                     Box::pin(self.perform(effect, newest)).await?
                 }
             };
+        }
+    }
+
+    fn set_unique(&mut self, indexes: Vec<Index>) {
+        if indexes != self.unique {
+            let check = UniqueRows::of(&indexes, &self.timeline, &self.pipelines.node.connectors);
+            self.timeline.set_check(&self.build.url, check);
+            self.unique = indexes;
         }
     }
 

@@ -11,8 +11,8 @@ use rainstorm_relation::{Part, Snapshot};
 
 use super::changes::{ChangedRows, Changes, Collected};
 use super::errors::{affected_twice, failed, values_text};
-use super::keys::{KeySet, chunks, encode, first_false};
-use super::unique::{are_complete, values_of};
+use super::keys::{KeySet, are_complete, chunks, encode, first_false};
+use super::unique::values_of;
 use super::writer::Writer;
 use crate::events::Stop;
 

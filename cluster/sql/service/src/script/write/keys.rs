@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use arrow::array::{BooleanArray, RecordBatch};
+use arrow::array::{Array, BooleanArray, RecordBatch};
+use arrow::buffer::NullBuffer;
 use arrow::compute::concat_batches;
 use arrow::row::{RowConverter, Rows as EncodedRows, SortField};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -73,6 +74,15 @@ impl KeySet {
     pub(super) fn contains(&self, keys: &RecordBatch) -> Result<BooleanArray> {
         let keys = encode(keys)?;
         Ok(keys.iter().map(|key| self.keys.contains(key.data())).collect::<Vec<_>>().into())
+    }
+}
+
+/// Returns for each row whether it has no NULL.
+pub(super) fn are_complete(values: &RecordBatch) -> BooleanArray {
+    let nulls = values.columns().iter().map(Array::logical_nulls);
+    match nulls.fold(None, |all, next| NullBuffer::union(all.as_ref(), next.as_ref())) {
+        Some(nulls) => BooleanArray::new(nulls.into_inner(), None),
+        None => vec![true; values.num_rows()].into(),
     }
 }
 

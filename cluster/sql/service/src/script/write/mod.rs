@@ -8,6 +8,7 @@
 //! - `conflicts`: ON CONFLICT
 //! - `keys`: sets of keys, and the check of an enforced key
 //! - `unique`: the checks of unique indexes
+//! - `duplicates`: finds a value that several rows have
 //! - `errors`: the violations of constraints
 //! - `locks`: the locks of single keys
 //! - `isolation`: waits for the locks of transactions, and finds conflicts
@@ -21,6 +22,7 @@
 mod by_key;
 mod changes;
 mod conflicts;
+mod duplicates;
 mod errors;
 mod isolation;
 mod keys;
@@ -54,6 +56,7 @@ use tokio::sync::{Semaphore, mpsc};
 pub(crate) use self::by_key::Written;
 pub(in crate::script) use self::by_key::{Repeated, Rows};
 use self::changes::Collected;
+pub(in crate::script) use self::duplicates::Duplicates;
 pub(in crate::script) use self::errors::commit_failed;
 pub(crate) use self::locks::KeyLocks;
 pub(crate) use self::posted::Posted;

@@ -2,37 +2,21 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, BooleanArray, RecordBatch};
-use arrow::buffer::NullBuffer;
+use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use futures::TryStreamExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::hash::hash_bytes;
-use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, ProcessBudget};
 use rainstorm_planner::write::UniqueIndex;
 use rainstorm_relation::{Part, Snapshot};
 use rainstorm_timeline::Definition;
 
+use super::duplicates::Duplicates;
 use super::errors::{failed, values_text};
-use super::keys::{KeySet, encode, first_false};
+use super::keys::{KeySet, are_complete, first_false};
 use super::writer::Writer;
 use crate::events::{Stop, with_state};
 use crate::sql_state;
-
-/// One pass over a table holds at most the memory limit divided by this.
-const PASS_DIVISOR: usize = 16;
-/// The assumed memory of a value in a set.
-const VALUE_BYTES: u64 = 96;
-
-/// Returns for each row whether it has no NULL.
-pub(super) fn are_complete(values: &RecordBatch) -> BooleanArray {
-    let nulls = values.columns().iter().map(Array::logical_nulls);
-    match nulls.fold(None, |all, next| NullBuffer::union(all.as_ref(), next.as_ref())) {
-        Some(nulls) => BooleanArray::new(nulls.into_inner(), None),
-        None => vec![true; values.num_rows()].into(),
-    }
-}
 
 /// Returns some columns of the rows that have no NULL in these.
 pub(super) fn values_of(rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {
@@ -94,16 +78,13 @@ fn check_all(
     Err(with_state(sql_state::UNIQUE_VIOLATION, message))
 }
 
-/// Fails if the rows of a table violate a new unique index.
+/// Fails if the rows of a table or view violate a new unique index.
 pub(in crate::script) async fn check_stored(
     table: &Definition,
     stored: &Snapshot,
     index: &UniqueIndex,
     context: &ConnectorContext,
 ) -> Result<(), Stop> {
-    let columns = Arc::new(table.schema.project(&index.columns).map_err(failed)?);
-    let pass_bytes = (ProcessBudget::global().limit_bytes() / PASS_DIVISOR) as u64;
-    let passes = (stored.estimated_rows() * VALUE_BYTES).div_ceil(pass_bytes.max(1)).max(1);
     let refused = |state, reason: String| {
         let (name, table) = (&index.name, &table.name);
         Err(with_state(
@@ -111,30 +92,20 @@ pub(in crate::script) async fn check_stored(
             format!("cannot create the unique index '{name}': table '{table}' has {reason}"),
         ))
     };
-    for pass in 0..passes {
-        let mut seen = KeySet::new(&Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)))?;
+    if index.is_primary {
+        let columns = Arc::new(table.schema.project(&index.columns).map_err(failed)?);
         let mut batches = stored.read(&columns, context);
         while let Some(values) = batches.try_next().await? {
-            let is_complete = are_complete(&values);
-            if let Some(row) = first_false(&is_complete).filter(|_| index.is_primary) {
-                return refused(
-                    sql_state::NOT_NULL_VIOLATION,
-                    format!("a NULL in {}", values_text(&values, row)),
-                );
-            }
-            let keys = encode(&values)?;
-            let is_own = keys.iter().zip(is_complete.values());
-            let is_own = is_own.map(|(key, is_complete)| {
-                Some(is_complete && hash_bytes(key.data()) % passes == pass)
-            });
-            let values = filter_record_batch(&values, &is_own.collect()).map_err(failed)?;
-            if let Some(row) = first_false(&seen.insert(&values)?) {
-                return refused(
-                    sql_state::UNIQUE_VIOLATION,
-                    format!("several rows with {}", values_text(&values, row)),
-                );
+            if let Some(row) = first_false(&are_complete(&values)) {
+                let reason = format!("a NULL in {}", values_text(&values, row));
+                return refused(sql_state::NOT_NULL_VIOLATION, reason);
             }
         }
     }
-    Ok(())
+    let search =
+        Duplicates { relation: table, stored, changes: &[], columns: &index.columns, context };
+    match search.in_all_rows().await? {
+        Some(value) => refused(sql_state::UNIQUE_VIOLATION, format!("several rows with {value}")),
+        None => Ok(()),
+    }
 }
