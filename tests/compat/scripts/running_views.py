@@ -67,3 +67,13 @@ def clicks_of(request: int) -> str:
     """Returns the body of a request."""
     rows = ({"page": f"/page/{(request + n) % 3}", "ms": request} for n in range(5))
     return "".join(json.dumps(row) + "\n" for row in rows)
+
+
+OF_LARGE_GROUPS = {
+    "extremes": "SELECT max(n) AS most, count(DISTINCT n) AS ns, median(n) AS middle FROM t",
+    "top": "SELECT id, n FROM t ORDER BY n DESC LIMIT 3",
+    "totals": "SELECT sum(s) AS s FROM (SELECT sum(n) OVER (ORDER BY id) AS s FROM t) AS u",
+    "marked": "SELECT count(*) FILTER (WHERE ends > now()) AS lasting FROM t",
+    "days": "SELECT count(*) AS days FROM t, generate_series("
+    "current_date - INTERVAL '2' DAY, current_date, INTERVAL '1' DAY) AS days(day)",
+}

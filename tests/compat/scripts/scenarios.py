@@ -733,6 +733,24 @@ class UpdatingWindows(CorrectedViews):
         return [["sql", "-c", windows.AFTER_STOP]]
 
 
+class LargeGroups(CorrectedViews):
+    """Views whose groups are saved by row, and two that follow the clock."""
+
+    views = running_views.OF_LARGE_GROUPS
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        views = [f"CREATE MATERIALIZED VIEW {name} AS {text};" for name, text in self.views.items()]
+        cluster.sql(f"""{PostgresDialect.dialect}
+            CREATE TABLE t (id int PRIMARY KEY, n int, ends timestamptz);
+            INSERT INTO t SELECT n, n, CASE WHEN n > 200 THEN timestamptz '2199-01-01' END
+            FROM generate_series(1, 300) AS n;
+            {"".join(views)}
+            DELETE FROM t WHERE id = 299; FLUSH; UPDATE t SET n = 400 WHERE id = 7; FLUSH""")
+
+    def commands(self) -> list[Command]:
+        return [["sql", "-c", "DELETE FROM t WHERE id IN (7, 298, 300); FLUSH"]]
+
+
 class Pipeline(Scenario):
     """A replaced view, dependents that lack its replacement, a draft and a dropped column."""
 
@@ -1211,6 +1229,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         ViewsCorrectedIn5("orders_and_errors"),
         UpdatingWindows("updating_windows"),
         Results("results"),
+        LargeGroups("large_groups"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),
