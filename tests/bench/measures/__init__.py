@@ -6,6 +6,7 @@ from ..engines.rainstorm import Runner
 from ..results import Figure
 from . import (
     catalog,
+    changes,
     checkpoints,
     delay,
     document_sinks,
@@ -72,6 +73,7 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "tpch": ("TPC-H as materialized views", tpch_views.measure),
     "tpch-together": ("all views of TPC-H at once", tpch_together.measure),
     "view-costs": ("costs of views", view_costs.measure),
+    "changes": ("one changed row: CPU time over that with a tenth of the rows", changes.measure),
     "recursion": ("a recursive view of a tree", recursion.measure),
     "document-sinks": ("a new sink: rate over a plain client's", document_sinks.measure),
     "tables": ("a table after many checkpoints", tables.measure),

@@ -30,6 +30,15 @@ VIEWS, GROWTH, CHANGES = 10, 10, 50
 QUIET_SECONDS, QUIET_CORES = 2.5, 0.05
 
 
+def settle(database: Database, seconds: float = QUIET_SECONDS) -> None:
+    """Waits for the background work that earlier statements have caused."""
+    while True:
+        before = database.cpu_seconds()
+        time.sleep(seconds)
+        if database.cpu_seconds() - before < seconds * QUIET_CORES:
+            return
+
+
 class Loaded:
     """A master and a worker, with the numbers from 1 to `rows` in a temporary table."""
 
@@ -41,23 +50,15 @@ class Loaded:
     def execute(self, sql: str) -> None:
         self.connection.execute(sql)
 
-    def settle(self) -> None:
-        """Waits for the background work that earlier statements have caused."""
-        while True:
-            before = self.database.cpu_seconds()
-            time.sleep(QUIET_SECONDS)
-            if self.database.cpu_seconds() - before < QUIET_SECONDS * QUIET_CORES:
-                return
-
     def cpu_of(self, sql: str) -> float:
         before = self.database.cpu_seconds()
         self.execute(sql)
-        self.settle()
+        settle(self.database)
         return self.database.cpu_seconds() - before
 
     def load_shop(self) -> None:
         self.execute(SHOP.format(orders=max(1, self.rows // ITEMS_PER_ORDER)))
-        self.settle()
+        settle(self.database)
 
     def change_shop(self, view: int) -> None:
         """Changes both tables, so that each is looked up, and checks a view."""
@@ -106,7 +107,7 @@ def shared_memory(runner: Runner, rows: int) -> Figure:
                 cluster.execute(SUMS.format(number=number))
             for _ in range(min(CHANGES, rows // 1000)):
                 cluster.change_shop(views[-1])
-            cluster.settle()
+            settle(cluster.database)
             sizes.append(cluster.database.resident_mib()["w1"] - empty)
     case = f"{VIEWS} views of sums over one join: the worker's memory over that for one"
     return Figure(case, rows, [sizes[1] / sizes[0]], f"{sizes[1]:.0f} and {sizes[0]:.0f} MiB")
@@ -120,7 +121,7 @@ def recovery_times(runner: Runner, rows: int) -> list[float]:
         cluster.change_shop(0)
         database, times = cluster.database, []
         for _ in range(runner.options.runs):
-            cluster.settle()
+            settle(cluster.database)
             cluster.connection.close()
             for name in list(database.rainstorm.nodes):
                 database.rainstorm.kill_node(name)
