@@ -71,14 +71,15 @@ impl GroupAggregate {
         // The state of any group has the types of the columns.
         let states = self.columns.iter_mut().map(|column| column.state(&first.ids[..1]));
         let states = states.collect::<Result<Vec<Vec<ArrayRef>>>>()?;
-        for (aggregate, ValueChanges { ids, lists }) in all {
+        for (aggregate, ValueChanges { ids, mut lists }) in all {
             let nulls = |data_type: &DataType| new_null_array(data_type, ids.len());
             let mut columns = vec![nulls(&DataType::Int64), nulls(&DataType::Boolean)];
             columns.extend(self.table.keys(&ids)?);
             for (index, state) in states.iter().enumerate() {
-                let own: &[ArrayRef] = if index == aggregate { &lists } else { &[] };
-                columns.extend_from_slice(own);
-                columns.extend(state[own.len()..].iter().map(|column| nulls(column.data_type())));
+                // The lists are moved, because the writer counts only the memory of unshared columns.
+                let own = if index == aggregate { std::mem::take(&mut lists) } else { Vec::new() };
+                let others = state[own.len()..].iter().map(|column| nulls(column.data_type()));
+                columns.extend(own.into_iter().chain(others));
             }
             let key_groups = self.table.key_groups(&ids, self.key_group_count);
             let slots = ids.iter().map(|id| slot(aggregate, *id)).collect();
