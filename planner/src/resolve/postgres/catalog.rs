@@ -101,7 +101,9 @@ impl Resolver<'_> {
         // Stored text must parse as a call again.
         let quote = Some('`').filter(|_| BARE_FUNCTIONS.contains(&name));
         function.name = Ident { quote_style: quote, ..Ident::with_span(span, name) }.into();
-        if let Err(refused) = self.context.session.client.snapshot(name, span) {
+        if let Err(refused) = self.context.session.client.snapshot(name, span)
+            && self.kept_zone(function, name).is_none()
+        {
             self.errors.push(refused);
         }
         let Some(argument) =
@@ -133,16 +135,23 @@ impl Resolver<'_> {
         }
     }
 
+    /// Returns the value of `current_setting('timezone')`, which a view keeps from the session that created it.
+    fn kept_zone(&self, function: &mut Function, name: &str) -> Option<Expr> {
+        let zone = self.context.semantics().zone;
+        let setting = values(function).next().and_then(|setting| string(setting))?;
+        // The text of an offset would have the opposite meaning in AT TIME ZONE.
+        let is_kept = name == "current_setting"
+            && setting.eq_ignore_ascii_case("timezone")
+            && !self.is_stored
+            && zone.fixed_offset().is_none_or(|offset| offset == 0);
+        is_kept.then(|| text(&zone.to_string()))
+    }
+
     /// Replaces a translated call with its value, if that is the same for the whole statement.
     pub(super) fn fold_constant(&mut self, expr: &mut Expr, name: &str, kind: &Kind) {
         let Expr::Function(function) = expr else { return };
         let span = function.name.span();
-        let zone = self.context.semantics().zone;
-        let setting = values(function).next().and_then(|setting| string(setting));
-        // The text of an offset would have the opposite meaning in AT TIME ZONE.
-        let is_zone = name == "current_setting"
-            && setting.is_some_and(|setting| setting.eq_ignore_ascii_case("timezone"))
-            && zone.fixed_offset().is_none_or(|offset| offset == 0);
+        let zone = self.kept_zone(function, name);
         let arguments: Option<Vec<_>> =
             values(function).map(|argument| literal(argument)).collect();
         let Some(arguments) = arguments.filter(|_| is_constant(name) && !self.is_stored) else {
@@ -150,9 +159,7 @@ impl Resolver<'_> {
         };
         let value = match self.context.session.client.snapshot(name, span) {
             Ok(own) => own.evaluate(name, &arguments),
-            // A stored definition keeps the zone of the session that created it.
-            Err(_) if is_zone => Ok(text(&zone.to_string())),
-            Err(error) => Err(error),
+            Err(error) => zone.ok_or(error),
         };
         match value {
             Ok(value) if *kind == Kind::Int => *expr = self.filled("CAST($0 AS INT)", &[value]),
