@@ -105,5 +105,6 @@ async fn without_a_cluster_the_errors_say_how_to_name_one() {
     assert!(stderr.starts_with("note: checked without the catalog: "), "{stderr}");
     assert!(stderr.contains("'sdfs:///m.csv' without its cluster: specify --master"), "{stderr}");
     let ran = check("SELECT 1;", &["--master", "not an address"]).await;
-    assert_eq!(ran.stderr, "a.sql: ok\n");
+    let note = "note: checked in the default dialect: invalid address 'not an address'";
+    assert_eq!(ran.stderr, format!("{note}: expected HOST:PORT\na.sql: ok\n"));
 }

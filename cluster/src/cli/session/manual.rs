@@ -38,7 +38,7 @@ struct Section {
     heading: &'static str,
     /// The lines of its blocks of syntax.
     syntax: Vec<&'static str>,
-    /// Its syntax and its prose, without the examples.
+    /// The syntax and the prose, without the examples.
     text: String,
 }
 
@@ -66,6 +66,7 @@ fn explanation(statement: &str) -> Option<String> {
 
 /// Returns whether a line of syntax begins with these keywords, ignoring the optional ones between them.
 fn is_syntax_of(line: &str, words: &[&str]) -> bool {
+    let line = line.trim_start_matches("[WITH …] ");
     let head = line.split(|letter: char| letter.is_lowercase()).next().unwrap_or(line);
     let mut keywords = head.split(|letter: char| !letter.is_alphabetic());
     words.first().is_some_and(|first| line.trim_start_matches(['{', '[']).starts_with(first))

@@ -22,7 +22,7 @@ pub(super) const HELP: &str = "\
 \\?            show this help (also help)
 \\q            quit (also quit, exit and Ctrl-D)
 
-Statements end with ; and may span several lines. Tab completes names and paths.
+Statements end with ; and may span lines. Tab completes names and paths.
 Ctrl-C cancels the running query, or clears the line.
 Long results are paged with $PAGER or less. An empty PAGER turns paging off.
 Try: SHOW TABLES; SHOW JOBS; SHOW FUNCTIONS; EXPLAIN SELECT …; SET;
