@@ -61,7 +61,7 @@ pub(crate) struct ResultView {
     writer: Option<RowWriter>,
     /// The jobs that were started, in order.
     jobs: Vec<String>,
-    /// Those among them that are unbounded.
+    /// The unbounded ones among them.
     unbounded: Vec<String>,
     /// The latest progress report of each job.
     reports: Vec<Progress>,

@@ -4,6 +4,7 @@
 //!
 //! - [`graph`]: the job graph and the spec of each operator
 //! - `traverse`: traversals of DataFusion's plans and expressions
+//! - `results`: the record of a result directory's contents
 //! - `delta_join`: the joins of a graph that read indexes and store nothing
 //! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
 //! - `python`, `permissions`: Python functions, and what the operator of a node allows
@@ -37,6 +38,8 @@ pub mod permissions;
 pub mod postgres;
 #[doc(hidden)]
 pub mod python;
+#[doc(hidden)]
+pub mod results;
 pub mod secret;
 pub mod semantics;
 pub mod storage;

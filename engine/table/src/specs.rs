@@ -1,9 +1,10 @@
 //! The declarations of the options of a `filesystem` table.
 
 use rainstorm_core::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
-use rainstorm_core::connector::{ON_ERROR, files, results};
+use rainstorm_core::connector::{ON_ERROR, files};
 use rainstorm_core::option::OptionSpec;
 use rainstorm_core::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
+use rainstorm_core::results;
 
 const fn string(key: &'static str, description: &'static str) -> OptionSpec {
     OptionSpec::new(key, OptionType::String, description)

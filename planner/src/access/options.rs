@@ -1,12 +1,12 @@
 //! The options and settings that reach beyond a user's own data, and so are for admins.
 
-use rainstorm_core::connector::results::CURRENT_ROWS;
 use rainstorm_core::connector::{
     Connector, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE, connectors, named,
 };
 use rainstorm_core::format::message_formats;
 use rainstorm_core::option::{OptionSpec, OptionType};
 use rainstorm_core::permissions::Permissions;
+use rainstorm_core::results::CURRENT_ROWS;
 use rainstorm_core::secret::has_reference;
 use rainstorm_core::storage::s3::Service;
 use sqlparser::tokenizer::Span;

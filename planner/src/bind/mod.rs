@@ -399,9 +399,7 @@ impl ContextProvider for Binder<'_> {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
             Some(RelationKind::Table(table)) if table.errors_of().is_some() => self.errors(table),
             Some(RelationKind::Table(table)) => {
-                if table.options.contains_key("path") {
-                    crate::infer::examine_declared(&table.with_options(&self.hint.options()));
-                }
+                crate::infer::examine_declared(table, &self.hint.options());
                 let logs = followed(table).filter(|_| self.follows);
                 let source = self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))?;
                 if table.hides_columns() {

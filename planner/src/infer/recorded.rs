@@ -2,13 +2,14 @@
 
 use arrow::datatypes::DataType;
 use rainstorm_catalog::{Namespace, TableDefinition};
-use rainstorm_core::connector::results::{
+use rainstorm_core::results::{
     CSV_EMPTY_AS_NULL, CSV_HEADER, CURRENT_ROWS, Contents, Description, OtherFiles,
 };
 
 use super::{PATH, scope};
 use crate::parse::type_from_text;
 use crate::privileges::is_visible;
+use crate::syntax::TableOption;
 use crate::types::text_sql;
 use crate::warnings;
 
@@ -16,7 +17,7 @@ use crate::warnings;
 const HARMLESS: [&str; 3] =
     [CSV_EMPTY_AS_NULL, CSV_HEADER, "csv.write-bigdecimal-in-scientific-notation"];
 
-/// What is declared, and what was written instead.
+/// Phrases for the declaration, and for what was written instead.
 type Difference = Option<(String, String)>;
 
 /// Warns if a table whose columns were inferred from a result has other rows than its reader expects.
@@ -48,7 +49,11 @@ pub(super) fn examine_inferred(table: &TableDefinition) {
 }
 
 /// Warns if the definition of a table that is read contradicts the one that has written its files.
-pub(crate) fn examine_declared(table: &TableDefinition) {
+pub(crate) fn examine_declared(table: &TableDefinition, hinted: &[TableOption]) {
+    if !table.options.contains_key(PATH) {
+        return;
+    }
+    let table = &table.with_options(hinted);
     let Some(own) = table.description().filter(|own| own.format() != "raw") else { return };
     let Some(path) =
         table.options.get(PATH).filter(|_| is_visible(Namespace::Relation, &table.name))

@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::InferredTable;
-use rainstorm_core::connector::results::Contents;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
 use rainstorm_core::graph::JobGraph;
+use rainstorm_core::results::Contents;
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode};

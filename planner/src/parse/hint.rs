@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use rainstorm_core::connector::results::CURRENT_ROWS;
+use rainstorm_core::results::CURRENT_ROWS;
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Select, Spanned, TableFactor, VisitMut,
     VisitorMut,

@@ -16,14 +16,7 @@ impl Resolver<'_> {
         outer: Option<&Scope<'_>>,
     ) -> Columns {
         self.errors.extend(window::expand(select, order_by.as_deref_mut()));
-        let mut scope = Scope { outer, ..Scope::default() };
-        let wanted = file_columns::wanted_by(select, order_by.as_deref());
-        let enclosing = std::mem::replace(&mut self.file_columns, wanted);
-        for table in &mut select.from {
-            let shown = self.table_with_joins(table, &mut scope);
-            scope.shown.extend(shown);
-        }
-        self.file_columns = enclosing;
+        let mut scope = self.scope_of(select, order_by.as_deref(), outer);
         let items = std::mem::take(&mut select.projection);
         select.projection =
             items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
@@ -84,6 +77,24 @@ impl Resolver<'_> {
             postgres::unnest_apart(select);
         }
         scope.aliases
+    }
+
+    /// Resolves the FROM clause.
+    fn scope_of<'s>(
+        &mut self,
+        select: &mut Select,
+        order_by: Option<&OrderBy>,
+        outer: Option<&'s Scope<'s>>,
+    ) -> Scope<'s> {
+        let mut scope = Scope { outer, ..Scope::default() };
+        let wanted = file_columns::wanted_by(select, order_by);
+        let enclosing = std::mem::replace(&mut self.file_columns, wanted);
+        for table in &mut select.from {
+            let shown = self.table_with_joins(table, &mut scope);
+            scope.shown.extend(shown);
+        }
+        self.file_columns = enclosing;
+        scope
     }
 
     fn select_item(&mut self, item: &mut SelectItem, scope: &Scope<'_>, columns: &mut Columns) {

@@ -14,10 +14,10 @@ use rainstorm_core::graph::ChangelogMode;
 use super::nodes::{Node, one, unary_node};
 use super::property::{Properties, Results};
 
-/// One row with the present result of `value`, which uses no column.
+/// A single row with the present result of `value`, which uses no column.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ClockRow {
-    /// One row without columns, over which DataFusion analyzes the expression.
+    /// A row without columns, over which DataFusion analyzes the expression.
     input: LogicalPlan,
     pub(crate) value: Expr,
     schema: DFSchemaRef,
@@ -39,8 +39,11 @@ impl ClockRow {
 
 impl Node for ClockRow {
     fn properties(&self, _: &[&Properties], _: Results) -> Result<Properties> {
-        let (changes, upsert_keys) = (ChangelogMode::Retract, vec![Vec::new()]);
-        Ok(Properties { changes, upsert_keys, ..Properties::plain(1, false) })
+        Ok(Properties {
+            changes: ChangelogMode::Retract,
+            upsert_keys: vec![Vec::new()],
+            ..Properties::plain(1, false)
+        })
     }
 }
 

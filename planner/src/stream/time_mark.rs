@@ -18,7 +18,7 @@ use super::rules::only;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct TimeMark {
     pub(crate) input: LogicalPlan,
-    /// Its value for a row changes at most once as time passes.
+    /// A comparison whose value for a row changes at most once as time passes.
     pub(crate) predicate: Expr,
     pub(crate) column: Arc<Field>,
     schema: DFSchemaRef,
@@ -38,7 +38,7 @@ impl TimeMark {
 }
 
 impl Node for TimeMark {
-    /// Its changes follow the clock, so no watermark describes them.
+    /// The changes follow the clock, so no watermark describes them.
     fn properties(&self, inputs: &[&Properties], _: Results) -> Result<Properties> {
         let input = only(inputs)?;
         Ok(Properties {

@@ -12,10 +12,10 @@ use rainstorm_catalog::TableDefinition;
 use rainstorm_catalog::{ExternalCatalog, SharedSource};
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
-use rainstorm_core::connector::results::Contents;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection, Upstream};
 use rainstorm_core::connector::{Connector, ConnectorContext};
 use rainstorm_core::graph::JobGraph;
+use rainstorm_core::results::Contents;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::feed::is_written_by_jobs;
@@ -46,7 +46,7 @@ pub struct FileInference {
     choices: Arc<Mutex<BTreeMap<String, Option<String>>>>,
     /// Whether a new subject keeps its written plan.
     is_fixed: bool,
-    /// What the commit log of each path records. It is `None` if nobody reads the script's warnings.
+    /// The contents that the commit log of each path records; `None` if nobody reads the script's warnings.
     contents: Option<Arc<Mutex<KnownContents>>>,
 }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_core::Error;
-use rainstorm_core::connector::results::Announcements;
+use rainstorm_core::results::Announcements;
 use rainstorm_macros::boxed;
 use rainstorm_master::context::Context;
 use rainstorm_master::coordinator::Coordinator;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rainstorm_core::Result;
-use rainstorm_core::connector::results::{CSV_HEADER, Contents, Description};
+use rainstorm_core::results::{CSV_HEADER, Contents, Description};
 use rainstorm_core::storage::Storage;
 use rainstorm_macros::boxed;
 use rainstorm_table::commit::log::{CommitLog, Since};

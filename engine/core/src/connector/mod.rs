@@ -57,8 +57,6 @@ pub mod options;
 pub mod outbox;
 mod positions;
 mod registry;
-#[doc(hidden)]
-pub mod results;
 mod shared;
 #[doc(hidden)]
 pub mod timeline;

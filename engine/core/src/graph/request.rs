@@ -12,7 +12,6 @@ use self::keys::{
     POSITIONS, PRIMARY_KEY, SHARED_TABLES,
 };
 use super::SourceSpec;
-use crate::connector::results::Description;
 
 type Values = BTreeMap<String, String>;
 
@@ -202,9 +201,9 @@ pub struct SinkRequest {
     /// The indices of the columns whose strings are JSON, if the table holds documents.
     #[doc(hidden)]
     pub json_columns: Vec<usize>,
-    /// What a directory of files records about the table.
+    /// The JSON of the description that a directory of files records.
     #[doc(hidden)]
-    pub description: Option<Description>,
+    pub description: Option<String>,
 }
 
 /// The parts of an INSERT OVERWRITE statement that its sink needs, beyond the table's options.
@@ -242,12 +241,11 @@ impl SinkRequest {
         let json_columns =
             options.get(keys::JSON_COLUMNS).into_iter().flat_map(|list| list.split(';'));
         let json_columns = json_columns.filter_map(|index| index.parse().ok()).collect();
-        let description = options.get(keys::DESCRIPTION);
         Self {
             data_identity: options.get(DATA_IDENTITY).cloned(),
             overwrite,
             json_columns,
-            description: description.and_then(|json| serde_json::from_str(json).ok()),
+            description: options.get(keys::DESCRIPTION).cloned(),
         }
     }
 
@@ -258,8 +256,7 @@ impl SinkRequest {
         set(options, DATA_IDENTITY, request.data_identity);
         let json_columns: Vec<_> = request.json_columns.iter().map(ToString::to_string).collect();
         set(options, keys::JSON_COLUMNS, joined(&json_columns, ";"));
-        let description = request.description.map(|description| serde_json::json!(description));
-        set(options, keys::DESCRIPTION, description.map(|json| json.to_string()));
+        set(options, keys::DESCRIPTION, request.description);
         request.overwrite.add_to(options);
     }
 }

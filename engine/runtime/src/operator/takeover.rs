@@ -116,7 +116,7 @@ pub(crate) fn begin(state: &mut StateReader, node: &OperatorNode) -> Result<Opti
 
 /// Computes the results that an operator has emitted, from one piece of its state at a time.
 pub(crate) enum Repeater {
-    /// It holds the values of all large groups, since those of one group may be in any piece.
+    /// Holds the values of all large groups, since those of one group may be in any piece.
     Groups(Box<GroupAggregate>),
     Errors(CollectErrorsSpec),
 }

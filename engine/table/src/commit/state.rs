@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rainstorm_core::connector::results::Contents;
+use rainstorm_core::results::Contents;
 use serde::{Deserialize, Serialize};
 
 use super::record::Author;
@@ -74,7 +74,7 @@ pub struct LogState {
     /// The settings of the sink that has committed last. Release 0.1.0 did not record them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writer: Option<WriterSettings>,
-    /// What the files hold. Releases before 0.5.0 neither record nor repeat it, so only the last
+    /// The files' contents. Releases before 0.5.0 neither record nor repeat it, so only the last
     /// commit counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub contents: Option<Contents>,

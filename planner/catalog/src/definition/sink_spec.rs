@@ -3,9 +3,9 @@
 use rainstorm_core::OperatorId;
 use rainstorm_core::connector::data_identity;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
-use rainstorm_core::connector::results::Description;
 use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::graph::{ChangelogMode, OverwriteClause, SinkRequest, SinkSpec, SinkTarget};
+use rainstorm_core::results::Description;
 
 use rainstorm_core::wording::type_sql;
 
@@ -34,17 +34,17 @@ impl TableDefinition {
 
 /// Returns the sink of an append-only table.
 pub fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
-    described_sink_of(table, overwrite, table.description())
+    described_sink_of(table, overwrite, table.description().as_ref())
 }
 
 fn described_sink_of(
     table: &TableDefinition,
     overwrite: Option<&OverwriteClause>,
-    description: Option<Description>,
+    description: Option<&Description>,
 ) -> SinkSpec {
     let mut options = table.connector_options();
     SinkRequest::update(&mut options.options, |sink| {
-        sink.description = description;
+        sink.description = description.map(Description::to_json);
         sink.data_identity = data_identity(&table.connector, &table.options);
         sink.overwrite = overwrite.cloned().unwrap_or_default();
         if table.implementation().is_some_and(|connector| connector.document_store().is_some()) {
@@ -84,5 +84,5 @@ pub fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause
     if table.has_upserts() {
         lines.primary_key.clone_from(&table.primary_key);
     }
-    described_sink_of(&lines, overwrite, table.description())
+    described_sink_of(&lines, overwrite, table.description().as_ref())
 }

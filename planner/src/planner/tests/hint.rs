@@ -34,7 +34,8 @@ fn options(session: &mut Session, text: &str) -> Vec<String> {
         SinkTarget::Client => None,
     });
     let pairs = |options: &BTreeMap<String, String>| {
-        let pairs = options.iter().map(|(key, value)| format!("{key}={value}"));
+        let written = options.iter().filter(|(key, _)| *key != "described as");
+        let pairs = written.map(|(key, value)| format!("{key}={value}"));
         pairs.collect::<Vec<_>>().join(" ")
     };
     sources.chain(sinks).map(pairs).collect()

@@ -45,13 +45,8 @@ impl Resolver<'_> {
             self.prepare_catalog_call(function, &name);
         }
         let kinds = self.arguments(function, &name, scope);
-        if let Some(definition) = self.context.session.function(&name) {
-            let given = values(function).zip(&kinds);
-            for ((argument, kind), (_, wanted)) in given.zip(&definition.args) {
-                self.give_type(argument, kind, &Kind::of_arrow(wanted));
-                self.round_floats(argument, kind, &Kind::of_arrow(wanted));
-            }
-            return Kind::of_arrow(&definition.return_type);
+        if let Some(kind) = self.user_call(function, &name, &kinds) {
+            return kind;
         }
         let special =
             self.special_call(expr, &name, &kinds).or_else(|| self.enum_call(expr, &name, &kinds));
@@ -101,6 +96,16 @@ impl Resolver<'_> {
         let value = self.fill(&found, &arguments, Some(function));
         *expr = if found.signature.returns_set { call("unnest", vec![value], span) } else { value };
         if is_record { Kind::Other } else { kind }
+    }
+
+    /// Converts the arguments of a function that a user has defined. Returns `None` for any other.
+    fn user_call(&mut self, function: &mut Function, name: &str, kinds: &[Kind]) -> Option<Kind> {
+        let definition = self.context.session.function(name)?;
+        for ((argument, kind), (_, wanted)) in values(function).zip(kinds).zip(&definition.args) {
+            self.give_type(argument, kind, &Kind::of_arrow(wanted));
+            self.round_floats(argument, kind, &Kind::of_arrow(wanted));
+        }
+        Some(Kind::of_arrow(&definition.return_type))
     }
 
     /// Translates the arguments and the clauses of a call, and returns the kinds of the arguments.

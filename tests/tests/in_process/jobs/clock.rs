@@ -119,6 +119,51 @@ async fn time_predicates_follow_a_clock_that_is_set_back_and_readers_are_warned(
     testbed.stop().await;
 }
 
+/// Queries over passes, each with its result now and after three days.
+const TIMED_VIEWS: &[(&str, [i64; 2])] = &[
+    ("sum(id) FROM passes WHERE ends IS NULL OR ends > now()", [7, 6]),
+    ("sum(id) FROM passes WHERE now() BETWEEN starts AND ends", [1, 4]),
+    ("sum(id) FROM passes WHERE extract(epoch FROM now() - starts) / 3600 > 60", [2, 3]),
+    ("sum(id) FROM ages WHERE age > interval '1 day'", [2, 7]),
+    ("sum(id) FROM passes WHERE starts <= (SELECT now())", [3, 7]),
+    ("sum(id) FILTER (WHERE starts <= now()) FROM passes", [3, 7]),
+    ("sum(CASE WHEN ends < now() THEN id ELSE 0 END) FROM passes", [0, 1]),
+    ("sum(b.id) FROM passes a LEFT JOIN passes b ON a.id = b.id AND b.ends > now()", [5, 4]),
+    (
+        "sum(id) FROM passes a \
+            WHERE NOT EXISTS (SELECT 1 FROM passes WHERE id = a.id AND ends > now())",
+        [2, 3],
+    ),
+    (
+        "sum(id) FROM passes \
+            WHERE (starts AT TIME ZONE current_setting('timezone'))::date < current_date - 1",
+        [2, 7],
+    ),
+    (
+        "sum(id) FROM generate_series(current_date - 2, current_date, interval '1 day') AS days(day) \
+            LEFT JOIN passes ON starts::date = day::date",
+        [1, 4],
+    ),
+    (
+        "count(*) FROM generate_series((SELECT min(starts)::date FROM passes), current_date, interval '1 day')",
+        [91, 94],
+    ),
+    (
+        "count(*) FROM passes, LATERAL generate_series(starts::date, current_date, '1 day')",
+        [92, 101],
+    ),
+    (
+        "sum(id) FROM (SELECT current_date - n AS day FROM generate_series(0, 2) n) AS days \
+            LEFT JOIN passes ON starts::date = day",
+        [1, 4],
+    ),
+    (
+        "max((SELECT sum(id) FROM passes WHERE starts < day)) \
+            FROM generate_series(current_date - 1, current_date, '1 day') AS days(day)",
+        [2, 7],
+    ),
+];
+
 #[tokio::test(flavor = "multi_thread")]
 async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
     let clock = Arc::new(ClockThatIsSet::default());
@@ -134,57 +179,13 @@ async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
         INSERT INTO passes VALUES (1, now(), now() + interval '1 day'),
           (2, now() - interval '90 days', NULL), (4, now() + interval '1 day', now() + interval '9 days')")
     .await;
-    // Each with its result now, and after three days.
-    let views = [
-        ("sum(id) FROM passes WHERE ends IS NULL OR ends > now()", [7, 6]),
-        ("sum(id) FROM passes WHERE now() BETWEEN starts AND ends", [1, 4]),
-        ("sum(id) FROM passes WHERE extract(epoch FROM now() - starts) / 3600 > 60", [2, 3]),
-        ("sum(id) FROM ages WHERE age > interval '1 day'", [2, 7]),
-        ("sum(id) FROM passes WHERE starts <= (SELECT now())", [3, 7]),
-        ("sum(id) FILTER (WHERE starts <= now()) FROM passes", [3, 7]),
-        ("sum(CASE WHEN ends < now() THEN id ELSE 0 END) FROM passes", [0, 1]),
-        ("sum(b.id) FROM passes a LEFT JOIN passes b ON a.id = b.id AND b.ends > now()", [5, 4]),
-        (
-            "sum(id) FROM passes a \
-            WHERE NOT EXISTS (SELECT 1 FROM passes WHERE id = a.id AND ends > now())",
-            [2, 3],
-        ),
-        (
-            "sum(id) FROM passes \
-            WHERE (starts AT TIME ZONE current_setting('timezone'))::date < current_date - 1",
-            [2, 7],
-        ),
-        (
-            "sum(id) FROM generate_series(current_date - 2, current_date, interval '1 day') AS days(day) \
-            LEFT JOIN passes ON starts::date = day::date",
-            [1, 4],
-        ),
-        (
-            "count(*) FROM generate_series((SELECT min(starts)::date FROM passes), current_date, interval '1 day')",
-            [91, 94],
-        ),
-        (
-            "count(*) FROM passes, LATERAL generate_series(starts::date, current_date, '1 day')",
-            [92, 101],
-        ),
-        (
-            "sum(id) FROM (SELECT current_date - n AS day FROM generate_series(0, 2) n) AS days \
-            LEFT JOIN passes ON starts::date = day",
-            [1, 4],
-        ),
-        (
-            "max((SELECT sum(id) FROM passes WHERE starts < day)) \
-            FROM generate_series(current_date - 1, current_date, '1 day') AS days(day)",
-            [2, 7],
-        ),
-    ];
-    for (index, (query, _)) in views.iter().enumerate() {
+    for (index, (query, _)) in TIMED_VIEWS.iter().enumerate() {
         run(&format!("CREATE MATERIALIZED VIEW v{index} AS SELECT {query}")).await;
     }
     for (turn, hours) in [0, 72].into_iter().enumerate() {
         clock.ahead_ms.store(hours * HOUR_MS, Ordering::Relaxed);
         run(&format!("INSERT INTO passes VALUES ({hours} + 100, NULL, NULL); DELETE FROM passes WHERE id >= 100; FLUSH")).await;
-        for (index, (query, sums)) in views.iter().enumerate() {
+        for (index, (query, sums)) in TIMED_VIEWS.iter().enumerate() {
             let rows = run(&format!("SELECT * FROM v{index}")).await.rows();
             assert!(
                 rows.contains(&format!("| {} ", sums[turn])),

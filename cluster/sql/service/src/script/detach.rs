@@ -35,7 +35,7 @@ struct Awaited {
     restored: u64,
 }
 
-/// What a script tells the client that waits for it.
+/// The events of a script for the client that waits for it.
 struct Reports {
     events: mpsc::Receiver<Event>,
     /// Receives its failure, if any, when it has ended.

@@ -85,7 +85,7 @@ use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
-use rainstorm_core::connector::results::Announcement;
+use rainstorm_core::results::Announcement;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Epoch, JobId};
 use rainstorm_jobs::record::Definitions;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rainstorm_core::connector::maintenance::Maintenance;
-use rainstorm_core::connector::results::{Announcement, Announcements, Contents, Description};
-use rainstorm_core::graph::{SinkRequest, SinkSpec, SinkTarget};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::results::{Announcement, Announcements, Contents, Description};
 use rainstorm_filesystem::earlier_rows::EarlierRows;
 use rainstorm_planner::steps::Step;
 use rainstorm_planner::users::Role;
@@ -37,7 +37,7 @@ impl<'a> Directory<'a> {
             table: &sink.table,
             url: options.get("path")?.trim_end_matches('/'),
             options,
-            description: SinkRequest::of(options).description?,
+            description: Description::of_sink(options)?,
             overwrites: *overwrite,
         })
     }

@@ -2,9 +2,9 @@
 
 use object_store::ObjectMeta;
 use rainstorm_core::connector::inference::PRIMARY_KEY;
-use rainstorm_core::connector::results::{CSV_HEADER, Contents, OtherFiles};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use rainstorm_core::option::Options;
+use rainstorm_core::results::{CSV_HEADER, Contents, OtherFiles};
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_macros::boxed;

@@ -1,7 +1,7 @@
 //! Infers the columns of text that is read line by line, and tells such text from a table.
 
-use rainstorm_core::connector::results::CSV_HEADER;
 use rainstorm_core::option::Options;
+use rainstorm_core::results::CSV_HEADER;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{LINE_COLUMN, LinePattern};
 

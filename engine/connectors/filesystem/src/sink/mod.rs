@@ -10,11 +10,11 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use rainstorm_core::connector::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use rainstorm_core::connector::options::has_order_columns;
-use rainstorm_core::connector::results::Description;
 use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot,
 };
-use rainstorm_core::graph::{SinkRequest, SinkSpec, SinkTarget};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::results::Description;
 use rainstorm_core::{Error, Generation, JobId, OperatorId, Result};
 use rainstorm_formats::{Format, check_type};
 use rainstorm_macros::boxed;
@@ -72,7 +72,7 @@ impl FilesystemSink {
             overwrite.then(|| Overwrite::new(&spec.table, &spec.schema, partition_by, options));
         let context = &context.for_table(options);
         let has_upserts = has_order_columns(options);
-        let description = SinkRequest::of(options).description;
+        let description = Description::of_sink(options);
         let options = Options::parse(options)?;
         if options.is_input() {
             return Err(Error::Invalid(

@@ -33,7 +33,8 @@ pub(crate) struct ClockRow {
 
 impl ClockRow {
     pub(crate) fn new(spec: &ClockRowSpec, node: &OperatorNode) -> Self {
-        let (value, output) = (Arc::clone(&spec.value), Arc::clone(&node.output));
+        let value = Arc::clone(&spec.value);
+        let output = Arc::clone(&node.output);
         Self { value, output, emitted: None, next_check: 0 }
     }
 

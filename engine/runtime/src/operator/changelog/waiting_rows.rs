@@ -29,7 +29,7 @@ const ENTRY_BYTES: usize = 32;
 pub(super) struct WaitingRows {
     keys: Vec<usize>,
     schema: SchemaRef,
-    /// Its keys are whole rows.
+    /// The keys are whole rows.
     table: KeyedTable,
     copies: Pages<i64>,
     due: Pages<i64>,

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
-use rainstorm_core::connector::results::{Contents, Description};
 use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::results::{Contents, Description};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Generation, OperatorId, Result};
 use rainstorm_macros::boxed;
@@ -35,7 +35,7 @@ pub struct Committer<'a> {
     pub sink: OperatorId,
     pub format: FileFormat,
     pub settings: &'a WriterSettings,
-    /// What the log records about the files. The catalog describes those of a managed relation.
+    /// The description of the files that the log records. The catalog describes those of a managed relation.
     pub description: Option<&'a Description>,
     /// The partition commit policy, if any.
     pub partitions: Option<&'a PartitionCommit>,

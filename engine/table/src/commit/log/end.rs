@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use rainstorm_core::Result;
-use rainstorm_core::connector::results::{Contents, OtherFiles};
+use rainstorm_core::results::{Contents, OtherFiles};
 use rainstorm_macros::boxed;
 
 use super::{CommitLog, Since};

@@ -46,7 +46,8 @@ impl UniqueRows {
 
     async fn check_each(&self, stored: &Snapshot, changes: &[Part]) -> Result<()> {
         let timeline = self.timeline.upgrade().ok_or(Error::Cancelled)?;
-        let (relation, context) = (&*stored.relation, &self.context);
+        let relation = &*stored.relation;
+        let context = &self.context;
         for Index { name, columns, .. } in &self.indexes {
             let columns = columns.iter().map(|column| relation.schema.index_of(column).ok());
             // A draft that lacks a column of an index cannot be applied.

@@ -20,7 +20,7 @@ use super::errors::{failed, values_text};
 use super::keys::are_complete;
 use super::queries::CONSUMER;
 
-/// One pass holds at most the memory limit divided by this.
+/// A pass holds at most the memory limit divided by this.
 const PASS_DIVISOR: usize = 16;
 /// The assumed memory of a counted value, and the part of that which is beyond its bytes.
 const VALUE_BYTES: u64 = 96;

@@ -33,7 +33,7 @@ const PAIRS_PER_ROW_MAX: usize = 16;
 /// The ranges of a batch, each with its row. They are ordered by row, and disjoint within a row.
 pub(super) type Spans = Vec<(usize, [Position; 2])>;
 
-/// What an arriving row says about the operand of its matches.
+/// The limits that an arriving row sets for the operand of its matches.
 enum Bounds {
     Between([PhysicalExprRef; 2]),
     Elements(PhysicalExprRef),

@@ -24,7 +24,7 @@ use super::{Changes, Computed, OverAggregate};
 /// The usual number of rows in a segment.
 const SEGMENT_ROWS: usize = 128;
 
-/// One value for each call, or none before the first row.
+/// A value for each call, or none before the first row.
 type Carry = Vec<ScalarValue>;
 /// The carry of each segment but the first, by the encoded sort key at which it begins.
 type Segments = BTreeMap<Box<[u8]>, Carry>;

@@ -17,7 +17,7 @@ pub(crate) struct RankedRow {
     pub(crate) place: ArenaRef,
     /// Insertions minus retractions; negative if a retraction arrived before its insertion.
     pub(crate) copies: i32,
-    /// Its number in checkpoints, if its group is [saved by row](saved).
+    /// The row's number in checkpoints, if its group is [saved by row](saved).
     pub(crate) number: u32,
 }
 

@@ -20,7 +20,7 @@ pub(super) struct SavedRows {
     unsaved: Vec<ArenaRef>,
 }
 
-/// What a snapshot writes for a group that is saved by row.
+/// The changes that a snapshot writes for a group that is saved by row.
 #[derive(Debug)]
 pub(crate) struct RowChanges {
     /// The numbers of the rows to delete; `None` for all of them.

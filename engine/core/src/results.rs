@@ -1,13 +1,14 @@
-//! What a result directory records about its files, so that its path suffices to read them.
+//! The record of a result directory's files, with which its path suffices to read them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
 
 use serde::{Deserialize, Serialize};
 
-use super::{CHANGELOG_COLUMN, CHANGELOG_MODE, dialect_of};
+use crate::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, dialect_of};
 use crate::format::message::MessageFormat;
 use crate::format::message_format;
+use crate::graph::SinkRequest;
 use crate::option::{OptionSpec, OptionType};
 use crate::semantics::Dialect;
 use crate::sync::lock;
@@ -68,6 +69,18 @@ impl Description {
             kind_column: options.get(CHANGELOG_COLUMN).cloned(),
             options: recorded,
         }
+    }
+
+    /// Returns the description that the planner has given a sink with these options.
+    #[must_use]
+    pub fn of_sink(options: &Values) -> Option<Self> {
+        serde_json::from_str(&SinkRequest::of(options).description?).ok()
+    }
+
+    /// Returns the text that a [`SinkRequest`] carries.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        serde_json::json!(self).to_string()
     }
 
     /// Returns the name of the format.
@@ -223,7 +236,7 @@ fn resolve_csv(recorded: &mut Values, options: &Values, has_nested_columns: bool
     }
 }
 
-/// What the files of a result directory hold.
+/// The contents of a result directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Contents {
@@ -286,7 +299,7 @@ pub struct Announcements(Mutex<Vec<Weak<Announcement>>>);
 #[derive(Debug)]
 pub struct Announcement {
     url: String,
-    /// What the directory will hold.
+    /// The description of the coming files.
     pub contents: Contents,
 }
 
