@@ -1,12 +1,16 @@
 //! Cancels jobs: by their name or id, and when their script stops.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rainstorm_core::Error;
 use rainstorm_jobs::{JobState, Message};
 use rainstorm_master::registry::job::Job;
 
 use super::Scripts;
+
+/// How long a cancellation waits until it is stored.
+const RECORD_WAIT: Duration = Duration::from_secs(5);
 
 /// Why a job was not cancelled.
 #[derive(Debug)]
@@ -55,6 +59,10 @@ impl Scripts {
         }
         for job in &running {
             job.ended().await;
+        }
+        // The script releases its name once no later leader would resume it.
+        if let Some(job) = running.iter().find(|job| job.durable) {
+            drop(self.jobs.claim(&job.script, &[], self.node.clock.sleep(RECORD_WAIT)).await);
         }
         Ok(())
     }
