@@ -27,6 +27,7 @@ use rainstorm_master::nodes::workers::Workers;
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::context::Session;
 use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::pg_catalog::POSTGRES_PORT;
 use rainstorm_planner::settings::TimelineUse;
 use rainstorm_planner::steps::{JobPlan, Script, Step};
 use rainstorm_planner::transaction::SETTING_PREFIX;
@@ -46,12 +47,13 @@ use self::settings::{
 pub(crate) use self::transactions::Seen;
 pub(crate) use self::views::{RESTORED_VARIABLE, SINK_VARIABLE, TICKED_VARIABLE, VIEW_VARIABLE};
 use self::views::{connect_moved_view, connect_sink};
-use crate::events::Stop;
+use crate::events::{Stop, with_state};
 use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
 use crate::session::uncommitted::OpenDefinitions;
+use crate::sql_state::CANNOT_CONNECT_NOW;
 use crate::upgrade::view_graph::MOVED_VARIABLE;
 use crate::users::Users;
 
@@ -129,6 +131,12 @@ impl ScriptPlanner {
             return self.plan_standalone(transaction, request).await;
         }
         let seen = self.seen_by(transaction).await?;
+        // A connection opens its session first, but the leader's term may have ended since then.
+        let is_opened = request.variables.contains_key(POSTGRES_PORT);
+        if is_opened && self.sessions.get(&request.session).is_none() {
+            let message = "the statement was not run: the leader has changed; try again";
+            return Err(with_state(CANNOT_CONNECT_NOW, message.to_owned()));
+        }
         let own = self.sessions.begin(&request.session)?;
         let planned = self.plan_or_restore(seen.session(&own), request, None).await?;
         let (uncommitted, conflict) = (seen.uncommitted, seen.conflict);
@@ -434,4 +442,28 @@ fn changed(session: &Session) -> BTreeMap<String, String> {
 /// Returns whether a job takes checkpoints. A job whose rows only go to a client does not.
 pub(crate) fn is_durable(plan: &JobPlan) -> bool {
     !plan.inserts.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::testing::master;
+
+    #[tokio::test]
+    async fn a_connection_whose_session_is_lost_does_not_get_the_default_settings() {
+        let master = master(&(Arc::new(InMemory::new()) as _)).await;
+        let planner = &master.scripts.planner;
+        let request = ExecuteRequest {
+            text: "SELECT 1".to_owned(),
+            session: "lost".to_owned(),
+            variables: [(POSTGRES_PORT.to_owned(), String::new())].into(),
+            ..ExecuteRequest::default()
+        };
+        let refused = planner.plan_after(None, &request, None).await.err();
+        assert_eq!(refused.and_then(Stop::into_failure).unwrap().sql_state, CANNOT_CONNECT_NOW);
+        planner.sessions.put("lost", SessionState::default());
+        assert!(planner.plan_after(None, &request, None).await.is_ok());
+    }
 }
