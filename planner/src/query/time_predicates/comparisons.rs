@@ -6,7 +6,10 @@ use datafusion::logical_expr::Operator::{
     Divide, Eq, Gt, GtEq, Lt, LtEq, Minus, Multiply, NotEq, Plus,
 };
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, binary_expr};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable as _, Filter, LogicalPlan, Operator, Projection, binary_expr,
+};
+use rainstorm_catalog::CatalogTable;
 use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::{INTERVAL_LENGTH, is_current_time, sql_name};
 
@@ -187,4 +190,20 @@ pub(super) fn reads_time(expr: &Expr) -> bool {
 pub(super) fn is_time_call(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call)
         if call.args.is_empty() && is_current_time(call.name()) && sql_name(call.name()) != "proctime")
+}
+
+/// Returns whether an expression of a node is a computed column of a table. Its time is that of the row's
+/// arrival, like that of PROCTIME().
+pub(super) fn is_computed_column(node: &LogicalPlan, expr: &Expr) -> bool {
+    let (LogicalPlan::Projection(select), Expr::Alias(alias)) = (node, expr) else { return false };
+    let mut below = select.input.as_ref();
+    while let LogicalPlan::Projection(Projection { input, .. })
+    | LogicalPlan::Filter(Filter { input, .. }) = below
+    {
+        below = input;
+    }
+    let LogicalPlan::TableScan(scan) = below else { return false };
+    CatalogTable::definition_of(&scan.source).is_some_and(|table| {
+        table.columns.iter().any(|column| column.is_computed() && column.name == alias.name)
+    })
 }

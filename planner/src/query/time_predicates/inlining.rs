@@ -12,7 +12,7 @@ use datafusion::common::{Column, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, SubqueryAlias, ident};
 
-use super::comparisons::{is_comparison, reads_time};
+use super::comparisons::{is_comparison, is_computed_column, reads_time};
 use super::{rewrite_parts, with_inputs};
 use crate::inspect::internal_name;
 use crate::stream::follows_clock;
@@ -69,6 +69,9 @@ fn definition(plan: &mut LogicalPlan, column: &Column) -> Result<Option<Expr>> {
     let index = plan.schema().index_of_column(column)?;
     let mut inputs: Vec<_> = plan.inputs().into_iter().cloned().collect();
     let (rebuilt, value) = match &*plan {
+        LogicalPlan::Projection(select) if is_computed_column(plan, &select.expr[index]) => {
+            return Ok(None);
+        }
         LogicalPlan::Projection(select) => {
             let value = inlined(select.expr[index].clone().unalias(), &mut inputs)?.data;
             if !reads_time(&value) {

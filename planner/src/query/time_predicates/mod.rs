@@ -32,7 +32,10 @@ use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use sqlparser::tokenizer::Span;
 
 use self::calendars::advance_calendars;
-use self::comparisons::{compares_with_time, comparisons_of, is_time_call, with_one_change};
+use self::comparisons::{
+    compares_with_time, comparisons_of, is_computed_column, is_time_call, reads_time,
+    with_one_change,
+};
 pub(super) use self::frozen::frozen_columns;
 use self::inlining::inline_current_time;
 use super::recent::reads_system;
@@ -83,7 +86,10 @@ pub(super) fn with_calendars(plan: LogicalPlan, context: QueryContext<'_>) -> Re
 pub(super) fn warning(plan: &LogicalPlan, is_view: bool) -> Result<Option<String>> {
     let (is_meant, message): (fn(&LogicalPlan) -> Result<bool>, _) = if is_view {
         (
-            |node| Ok(any_part(node, is_time_call)? && !follows_clock(node)),
+            |node| {
+                let freezes = |expr: &Expr| reads_time(expr) && !is_computed_column(node, expr);
+                Ok(!follows_clock(node) && node.expressions().iter().any(freezes))
+            },
             "the current time is evaluated once for each row here, and then does not advance; \
              only a comparison such as ts > NOW() - INTERVAL '5' MINUTE and a series from \
              a truncated time follow the clock",

@@ -182,6 +182,12 @@ async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
     for (index, (query, _)) in TIMED_VIEWS.iter().enumerate() {
         run(&format!("CREATE MATERIALIZED VIEW v{index} AS SELECT {query}")).await;
     }
+    // A computed column has the time of its row's arrival.
+    let arrived = run("CREATE TABLE visits (id int, arrived AS now()); INSERT INTO visits VALUES (5);
+        CREATE MATERIALIZED VIEW early AS SELECT sum(id) FROM visits WHERE arrived < now() + interval '1 day'
+          AND arrived < (SELECT max(ends) FROM passes WHERE id = 1)")
+    .await;
+    assert!(arrived.warnings.is_empty(), "{arrived:?}");
     for (turn, hours) in [0, 72].into_iter().enumerate() {
         clock.ahead_ms.store(hours * HOUR_MS, Ordering::Relaxed);
         run(&format!("INSERT INTO passes VALUES ({hours} + 100, NULL, NULL); DELETE FROM passes WHERE id >= 100; FLUSH")).await;
@@ -193,6 +199,7 @@ async fn comparisons_in_any_place_of_a_view_follow_the_clock() {
             );
         }
     }
+    assert!(run("SELECT * FROM early").await.rows().contains("| 5 "));
     let stamped = run("CREATE MATERIALIZED VIEW stamped AS SELECT id, age, age > interval '1 day' AS old FROM ages").await;
     assert!(stamped.warnings.concat().contains("does not advance"), "{stamped:?}");
     let described = run("DESCRIBE stamped").await.rows();
