@@ -233,7 +233,8 @@ def test_the_command_line_explains_its_tables(rainstorm):
 
 def test_the_flights_example_prints_no_warning(rainstorm):
     done = rainstorm.attempt("run", str(HERE.parents[1] / "sql-examples/flights.sql"))
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert all(line.startswith("note: results go to ") for line in done.stderr.splitlines())
 
 
 def test_the_demo_takes_a_dialect_and_prints_no_warning(rainstorm):

@@ -301,7 +301,8 @@ def test_a_table_that_stays_dropped_ends_the_live_result(app, cluster):
 def test_the_examples_of_the_guide(cluster, project):
     text = (HERE.parents[1] / "docs/guides/clients.md").read_text()
     text = text.replace("http://127.0.0.1:4680", cluster.urls["m1"])
-    blocks = dict(re.findall(r"```([a-z ]+)\n(.*?)```", text, re.S))
+    # The first block of each language counts.
+    blocks = dict(reversed(re.findall(r"```([a-z ]+)\n(.*?)```", text, re.S)))
     cluster.run(blocks["sql service"])
     variables = {"TOKEN": cluster.token, "PYTHONPATH": str(installed() / "site-packages")}
     with running([sys.executable, "-uc", blocks["python"]], project, **variables) as python:

@@ -74,6 +74,7 @@ def test_the_key_of_a_mirror_determines_its_other_columns(postgres, pg):
     pg.create()
     query = """SELECT c.id, c.name, count(*) AS n
         FROM shop.customers c JOIN shop.orders o ON o.customer = c.id GROUP BY c.id"""
+    pg.sql("SET 'table.sql-dialect' = 'postgres'")
     pg.sql(f"CREATE MATERIALIZED VIEW v AS {query}")
     postgres.sql("UPDATE customers SET name = 'bea'")
     pg.assert_same(query, "SELECT * FROM v")
