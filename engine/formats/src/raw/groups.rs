@@ -173,6 +173,9 @@ impl MessageDecoder for GroupDecoder {
                 continue;
             };
             if self.pattern.regex.captures_read(&mut groups, line).is_none() {
+                if line.trim().is_empty() {
+                    continue;
+                }
                 let reason =
                     format!("'{}' does not match the pattern{}", shortened(line), self.remedy);
                 malformed.push((index as usize, reason));
@@ -225,7 +228,8 @@ mod tests {
             "1! 'b' does not match the pattern; set 'on-error' = 'skip' to drop such lines",
             "2! group 'n': expected INT, found 'x'",
         ];
-        assert_eq!(decode(&RawFormat, &spec, &[b"a n=1", b"b", b"n=x", b"n="]), expected);
+        let lines: [&[u8]; 6] = [b"a n=1", b"b", b"n=x", b"n=", b"", b"  "];
+        assert_eq!(decode(&RawFormat, &spec, &lines), expected);
     }
 
     #[test]
