@@ -160,6 +160,8 @@ async fn run(case: &Case, budget: u64, rows: u64) -> Result<(u64, Ran), Failed> 
     cluster.write("script.sql", &script(case, budget, rows));
     let mut command = cluster.command(["run", "script.sql"]);
     command.env(LOG.0, LOG.1).env("RAINSTORM_SPILL_LIMIT", "0");
+    // Far below the process's limit, the allocator keeps free pages for a while: the more, the faster the machine is.
+    command.env("MIMALLOC_PURGE_DELAY", "0");
     let (peak, ended) = peak_of(command.spawn()?).await?;
     Ok((peak.saturating_sub(idle), ended))
 }
