@@ -78,9 +78,12 @@ def grouped(pairs):
     return groups.items()
 
 
-def evaluate(shape, expression, a, b):
-    """Returns the rows of a query and the causes of its errors."""
-    errors = []
+def evaluate(shape, text, a, b, is_shared):
+    """Returns the rows of a query and the causes of its errors.
+
+    If `is_shared`, the rows that give a subquery the same values share its result and its errors.
+    """
+    expression, errors, subqueries = EXPRESSIONS[text], [], {}
 
     def each(items, compute):
         for item in items:
@@ -92,6 +95,12 @@ def evaluate(shape, expression, a, b):
     def matches(x):
         pairs = each((y for y in b if y["k"] == x["k"]), lambda y: expression(x, y))
         return [y["id"] for y, value in pairs if (value or 0) > 0]
+
+    def exists(x):
+        outer = tuple(x[column] for column in COLUMNS if column == "k" or f"{{x}}.{column}" in text)
+        if not is_shared or outer not in subqueries:
+            subqueries[outer] = bool(matches(x))
+        return subqueries[outer]
 
     def of_groups(groups, compute):
         return [(key, result) for (key, _), result in each(groups, lambda g: compute(g[1]))]
@@ -111,8 +120,8 @@ def evaluate(shape, expression, a, b):
         ),
         "inner": lambda: [(x["id"], y) for x in a for y in matches(x)],
         "left": lambda: [(x["id"], y) for x in a for y in matches(x) or [None]],
-        "anti": lambda: [(x["id"], x["k"]) for x in a if not matches(x)],
-        "semi": lambda: [(x["id"], x["k"]) for x in a if matches(x)],
+        "anti": lambda: [(x["id"], x["k"]) for x in a if not exists(x)],
+        "semi": lambda: [(x["id"], x["k"]) for x in a if exists(x)],
     }[shape]()
     return Counter(rows), Counter(errors)
 
@@ -160,7 +169,8 @@ class Run:
                 next((cause for cause in ("zero", "'x'") if cause in message), "overflow")
                 for message, _ in errors
             )
-            assert (rows, causes) == evaluate(shape, EXPRESSIONS[text], a, b), (shape, text, errors)
+            expected = [evaluate(shape, text, a, b, is_shared) for is_shared in (False, True)]
+            assert (rows, causes) in expected, (shape, text, errors)
             if shape in ("projection", "filter"):
                 assert all(row.items() <= self.tables["a"][row["id"]].items() for _, row in errors)
             self.errors_seen += len(errors)
