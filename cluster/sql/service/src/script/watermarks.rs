@@ -45,7 +45,7 @@ impl ScriptRun {
             job.request_checkpoint();
             self.scripts.node.clock.sleep(POLL_INTERVAL).await;
         }
-        self.scripts.pipelines.note_reset(job.id.as_str());
+        self.scripts.pipelines.note_reset(job.id.as_str()).await;
         let late = job.event_time().unwrap_or_default();
         if let Some(lacks) = lacks(late) {
             let warning = format!(

@@ -45,11 +45,13 @@ impl Pipelines {
     }
 
     /// Notes in the status of a view that the watermark of this build has been reset.
-    pub(in crate::script) fn note_reset(&self, build: &str) {
+    pub(in crate::script) async fn note_reset(&self, build: &str) {
         let warning =
             Warning { message: reset_warning(build), count: None, at_ms: self.node.clock.now_ms() };
         if let Some(build) = self.views.build(build) {
             self.change_status(&build, |status| status.warn(warning));
+            // A later leader must know of it too, to warn of a rebuild.
+            self.statuses.flush().await;
         }
     }
 
