@@ -150,6 +150,21 @@ def test_a_first_build_counts_all_stored_rows_and_verify_compares_fired_windows(
     assert (client.counts(), client.told()) == ({0: 3, 30: 1}, "")
 
 
+def test_only_a_single_layer_of_windows_can_be_reset(client):
+    client.run(f"""{TABLE}; CREATE VIEW counts AS SELECT window_time AS wt, COUNT(*) AS n
+        FROM {WINDOWS["tumble"]} GROUP BY window_start, window_end, window_time;
+        CREATE MATERIALIZED VIEW twice AS SELECT window_start, SUM(n) AS n
+        FROM TABLE(TUMBLE(TABLE counts, DESCRIPTOR(wt), INTERVAL '1' MINUTE))
+        GROUP BY window_start, window_end""")
+    with pytest.raises(psycopg.Error, match="a window over another window"):
+        client.run("ALTER MATERIALIZED VIEW twice RESET WATERMARK")
+    client.run("SET 'parallelism.default' = '2'")
+    for name, windows in WINDOWS.items():
+        client.run(f"""CREATE MATERIALIZED VIEW of_{name} AS SELECT k, window_start, COUNT(*) AS n
+            FROM {windows} GROUP BY k, window_start, window_end""")
+        client.run(f"ALTER MATERIALIZED VIEW of_{name} RESET WATERMARK")
+
+
 def test_a_watermark_is_altered_and_reset_under_a_running_view(database, client):
     client.run(f"{TABLE}; CREATE MATERIALIZED VIEW v AS {COUNTS}")
     client.run("ALTER MATERIALIZED VIEW v RESET WATERMARK")

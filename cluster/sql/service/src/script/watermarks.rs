@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_core::graph::{ExtensionSpec, JobGraph};
+use rainstorm_core::graph::{ExtensionSpec, JobGraph, NodeKind, OperatorSpec};
 use rainstorm_core::{Error, Result};
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::late_rows::lacks;
@@ -97,9 +97,40 @@ fn obstacle(graph: &JobGraph) -> Option<String> {
             "its operator {} cannot go back in time; REFRESH a view, or start a job with --fresh",
             spec.facts().name
         ))
-    } else if !specs().any(rainstorm_core::graph::OperatorSpec::fires_windows) {
+    } else if has_window_over_window(graph) {
+        Some("it has a window over another window, whose lost rows could not be counted; REFRESH a view, or start a job with --fresh".to_owned())
+    } else if !specs().any(OperatorSpec::fires_windows) {
         Some("it has no window that waits for a watermark".to_owned())
     } else {
         graph.settings.checkpoint_interval.is_none().then(|| "it takes no checkpoints".to_owned())
     }
+}
+
+/// Returns whether the results of fired windows are put into windows again.
+fn has_window_over_window(graph: &JobGraph) -> bool {
+    // For each node, whether it emits or follows the results of windows.
+    let mut has_results: Vec<bool> = Vec::new();
+    for node in graph.dataflow() {
+        let reads_results = node.inputs().any(|input| has_results[input]);
+        let spec = match &node.kind {
+            NodeKind::Operator(operator) if operator.spec.fires_windows() => &operator.spec,
+            _ => {
+                has_results.push(reads_results);
+                continue;
+            }
+        };
+        let keeps_windows = matches!(
+            spec,
+            OperatorSpec::FinalWindowAggregate(_)
+                | OperatorSpec::TopN(_)
+                | OperatorSpec::WindowJoin(_)
+        );
+        if reads_results && !keeps_windows {
+            return true;
+        }
+        let only_assigns = matches!(spec, OperatorSpec::SessionAssign(_))
+            || matches!(spec.extension(), Some(ExtensionSpec::UpdatingSessionAssign(_)));
+        has_results.push(!only_assigns);
+    }
+    false
 }
