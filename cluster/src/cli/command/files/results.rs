@@ -48,7 +48,7 @@ pub(super) fn url_of(path: &Path) -> String {
 }
 
 impl Results<'_> {
-    /// Prints the rows of a result. Returns false if the path is none.
+    /// Prints the rows of a result. Returns false if the path is not a result.
     pub(super) async fn cat(&self, path: &Path) -> Result<bool> {
         if !self.has_commits(path).await? {
             return self.refuse_awaited(path).await.map(|()| false);
@@ -58,7 +58,7 @@ impl Results<'_> {
         reader.print_new_rows().await.map(|_| true)
     }
 
-    /// Prints the last rows of a result, and all later ones if it `follows`. Returns false if the path is none.
+    /// Prints the last rows of a result, and all later ones if it `follows`. Returns false if the path is not a result.
     pub(super) async fn tail(&self, path: &Path, count: usize, follows: bool) -> Result<bool> {
         let was_awaited = !self.has_commits(path).await?;
         if was_awaited {

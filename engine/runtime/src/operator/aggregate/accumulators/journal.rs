@@ -18,7 +18,7 @@ const VALUES_MIN: usize = 128;
 /// A *large* group is missing from the lists of its [state](super::GroupAccumulator::state). Its
 /// counts are the sums of those that [`take_changes`](Self::take_changes) has returned.
 pub(crate) trait ValueLists {
-    /// Returns the groups whose earlier changes are void. Those that still exist are saved anew.
+    /// Returns the groups whose earlier changes are outdated. Those that still exist are saved in full.
     fn take_outdated(&mut self) -> Vec<u32>;
 
     /// Returns the changes of the large groups among `ids`. Those of a group that has just become
@@ -48,7 +48,7 @@ pub(super) struct Journal<V: Values> {
 
 struct Entries<T> {
     changes: Vec<(T, i64)>,
-    /// After this many more changes the group is saved anew. Its saved changes therefore never
+    /// After this many more changes the group is saved in full. Its saved changes therefore never
     /// outnumber the values that it began with.
     room: usize,
 }
