@@ -1,5 +1,6 @@
 //! Gives the large files of relations their runs in the background, and deletes the needless runs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
@@ -55,6 +56,21 @@ impl Timeline {
     #[boxed]
     pub async fn estimated_index_bytes(&self, rows: &Snapshot, columns: &[usize]) -> Result<u64> {
         Box::pin(self.indexes.estimated_bytes(rows, columns)).await
+    }
+
+    /// Estimates that size for views that read the columns with these names.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn estimated_view_index_bytes(
+        &self,
+        rows: &Snapshot,
+        columns: &[usize],
+        names: &BTreeSet<String>,
+    ) -> Result<u64> {
+        self.indexes.estimated_bytes_for(rows, columns, Some(names)).await
     }
 
     /// Builds the runs of the files that a compaction has left, before readers get these files.

@@ -25,7 +25,7 @@ use super::client::{Reply, Request, TimelineLink, unexpected_reply};
 use super::following::Scan;
 use super::index::{Indexes, KeyRange};
 use super::part::Part;
-use super::rows::columns::{conform, failed, has_column};
+use super::rows::columns::{failed, has_column};
 use super::scan::pieces::side_by_side;
 use super::snapshot::Snapshot;
 
@@ -80,6 +80,7 @@ struct Kept {
 impl IndexedRelation {
     pub(super) fn new(scan: &Arc<Scan>) -> Result<Self> {
         let (link, indexes) = (scan.link()?, indexes_of(&scan.context));
+        indexes.want(&scan.relation, &scan.columns);
         Ok(Self { scan: Arc::clone(scan), link, indexes, kept: Arc::default() })
     }
 
@@ -231,7 +232,8 @@ impl RelationAtTick {
         }
         let fetches_max = (snapshot.estimated_rows() / ROWS_PER_FETCH).max(FEW_FETCHES);
         let reads_few_blocks = rows_per_key.is_some() && ranges.len() as u64 <= FEW_FETCHES;
-        let mut reader = self.relation.indexes.read(&snapshot, &index, ranges, false).await?;
+        let mut reader =
+            self.relation.indexes.read_wanted(&snapshot, &index, ranges, wanted).await?;
         if !reads_few_blocks && Box::pin(reader.would_flood_cache(fetches_max)).await? {
             return Ok(None);
         }
@@ -249,7 +251,6 @@ impl RelationAtTick {
             if reader.fetched_blocks() > fetches_max && !reader.has_ended() {
                 return Ok(None);
             }
-            let batch = conform(&batch, wanted)?;
             (rows, bytes) = (rows + batch.num_rows(), bytes + row_bytes(&batch));
             if rows > rows_max || bytes > FOUND_BYTES_MAX {
                 return Ok(None);

@@ -1,6 +1,6 @@
 //! The estimates of `EXPLAIN CREATE MATERIALIZED VIEW`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,7 +68,8 @@ impl Measured {
             let mut bytes = timeline.index_bytes(&relation, &columns).await?;
             let exists = bytes > 0;
             if !exists && let Some(rows) = newest(timeline, relation).await? {
-                bytes = timeline.estimated_index_bytes(&rows, &columns).await?;
+                let names = read_columns(graph, &rows.relation);
+                bytes = timeline.estimated_view_index_bytes(&rows, &columns, &names).await?;
             }
             indexes.insert(name, Index { bytes, exists });
         }
@@ -97,6 +98,16 @@ impl Measured {
         lines.extend(unsampled.map(|source| format!("not sampled: table '{}'", source.table)));
         lines.join("\n")
     }
+}
+
+/// Returns the names of the columns that a view reads of a relation.
+fn read_columns(graph: &JobGraph, relation: &Definition) -> BTreeSet<String> {
+    let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+    let own = sources.filter(|source| {
+        ManagedScan::ticked_relation(&source.options)
+            .is_some_and(|read| read.url() == relation.url())
+    });
+    own.flat_map(|source| source.schema.fields()).map(|field| field.name().clone()).collect()
 }
 
 fn figure(value: Option<u64>, text: impl Fn(u64) -> String) -> String {

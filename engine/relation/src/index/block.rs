@@ -36,6 +36,23 @@ impl Block {
         Ok(Self { keys: encode(&rows.columns()[..layout.sorted])?, rows })
     }
 
+    /// Like [`new`](Self::new), for entries that may have more columns than the layout.
+    pub(super) fn of_entries(rows: RecordBatch, layout: &Layout) -> Result<Self> {
+        let weight = rows.num_columns() - 1;
+        if weight == layout.schema.fields().len() {
+            return Self::new(rows, layout);
+        }
+        let fields = layout.schema.fields().iter();
+        let columns =
+            fields.map(|field| rows.schema_ref().index_of(field.name())).chain([Ok(weight)]);
+        let narrow =
+            columns.collect::<Result<Vec<_>, _>>().and_then(|columns| rows.project(&columns));
+        // The columns of a stored block share one buffer, so they are copied.
+        let all = UInt32Array::from_iter_values(0..rows.num_rows() as u32);
+        let copy = narrow.and_then(|narrow| take_record_batch(&narrow, &all));
+        Self::new(owning(&copy.map_err(failed)?)?, layout)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.rows.num_rows()
     }

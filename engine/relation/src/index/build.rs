@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt as _, Shared, WeakShared};
 use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::ObjectStoreExt as _;
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::spawn_heavy;
 use rainstorm_core::batch::Batch;
@@ -17,8 +18,9 @@ use rainstorm_core::{Error, Result};
 use super::Indexes;
 use super::block::{Block, Sorted};
 use super::cache::CacheKey;
-use super::layout::{Layout, name_of};
+use super::layout::{ColumnSet, Layout, name_of};
 use super::run::{Run, RunWriter, StoredRun};
+use super::stored_name::StoredName;
 use crate::rows::input::Batches;
 use crate::stored::StoredFile;
 use crate::stored::file_table::FileTable;
@@ -133,8 +135,33 @@ impl Origin {
         if self.indexes.is_small(file) { Ok(None) } else { self.open_stored().await }
     }
 
+    /// Returns the name that the run of a file has with all columns.
+    fn whole_name(&self) -> Result<StoredName> {
+        let CacheKey::File(_, file) = self.key else {
+            return Err(Error::Internal("only the run of a file is stored".to_owned()));
+        };
+        Ok(StoredName::new(file, self.layout.whole()))
+    }
+
+    /// Returns the columns of each stored run of a file, if they can differ.
+    async fn stored_columns(&self) -> Result<Vec<ColumnSet>> {
+        if !self.layout.is_stored_narrow() {
+            return Ok(vec![ColumnSet::ALL]);
+        }
+        let whole = self.whole_name()?;
+        let runs = self.indexes.list(self.relation.url()).await?;
+        let names = runs.iter().filter_map(|run| StoredName::parse(&run.location));
+        let own = names.filter(|name| name.file == whole.file && name.layout == whole.layout);
+        Ok(own.map(|name| name.columns).collect())
+    }
+
     async fn open_stored(&self) -> Result<Option<Run>> {
-        let (store, path) = self.indexes.path_of(&self.relation, self.key)?;
+        let mut stored = self.stored_columns().await?.into_iter();
+        let Some(columns) = stored.find(|stored| stored.includes(self.layout.columns())) else {
+            return Ok(None);
+        };
+        let name = StoredName { columns, ..self.whole_name()? };
+        let (store, path) = self.indexes.path_of(&self.relation, name)?;
         let run = StoredRun::open(&store, &path, &self.layout).await?;
         let run = run.map(|run| Run::Stored(Arc::new(run)));
         Ok(run.inspect(|run| self.indexes.cache.put(self.key, run.clone(), None)))
@@ -175,17 +202,23 @@ impl Origin {
         if let Some(run) = cache.get(&self.key) {
             return Ok(run);
         }
+        // The new run also has the columns that other nodes need, and replaces their runs.
+        let needs_no_list = self.layout.is_stored_narrow() && self.indexes.is_small(&file);
+        let others = if needs_no_list { Vec::new() } else { self.stored_columns().await? };
+        let columns = others.iter().fold(self.layout.columns().0, |all, other| all | other.0);
+        let layout = self.layout.whole().narrow(ColumnSet(columns));
         let lines = FileTable::of(&self.relation, context).input(&file, None);
-        let mut lines = lines.read(&self.layout.schema).fuse().boxed();
+        let mut lines = lines.read(&layout.schema).fuse().boxed();
         let mut section = Section::read(&mut lines, sizes.section_bytes).await?;
         if section.bytes <= sizes.stored_bytes && section.is_last {
             return self.in_memory(section, None);
         }
-        let (store, path) = self.indexes.path_of(&self.relation, self.key)?;
-        let mut writer = RunWriter::new(&store, &path, &self.layout)?;
+        let name = StoredName { columns: layout.columns(), ..self.whole_name()? };
+        let (store, path) = self.indexes.path_of(&self.relation, name)?;
+        let mut writer = RunWriter::new(&store, &path, &layout)?;
         loop {
             let Section { lines: own, bytes, is_last, memory } = section;
-            let entries = Sorted::new(own, &self.layout)?;
+            let entries = Sorted::new(own, &layout)?;
             let block_rows = entries.order.len() * sizes.block_bytes / bytes.max(1);
             writer.add(&entries, block_rows.max(1)).await?;
             drop((entries, memory));
@@ -194,7 +227,12 @@ impl Origin {
             }
             section = Section::read(&mut lines, sizes.section_bytes).await?;
         }
-        writer.finish(&self.layout).await?;
+        writer.finish(&layout).await?;
+        for columns in others.into_iter().filter(|other| *other != name.columns) {
+            let (_, path) = self.indexes.path_of(&self.relation, StoredName { columns, ..name })?;
+            // Otherwise it is deleted with its file.
+            store.delete(&path).await.ok();
+        }
         self.open_stored().await?.ok_or_else(|| not_ready(&self.relation))
     }
 
@@ -241,7 +279,10 @@ impl Origin {
 
     fn in_memory(&self, section: Section, change: Option<&Arc<Change>>) -> Result<Run> {
         let entries = Sorted::new(section.lines, &self.layout)?;
-        let run = Run::InMemory(Arc::new(Block::new(entries.take(&entries.order)?, &self.layout)?));
+        let run = Run::InMemory(Arc::new(Block::of_entries(
+            entries.take(&entries.order)?,
+            &self.layout,
+        )?));
         self.indexes.cache.put(self.key, run.clone(), change);
         Ok(run)
     }

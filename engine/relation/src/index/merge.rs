@@ -113,7 +113,8 @@ impl Runs {
             missing += blocks_of(&fences, own).filter(|at| !cache.contains(&key(*at))).count();
             all += fences.len() - 1;
         }
-        let is_large = all * sizes.block_bytes > sizes.cache_bytes / CACHED_DIVISOR;
+        let bytes = (all * sizes.block_bytes) as f64 * self.layout.kept_fraction();
+        let is_large = bytes as usize > sizes.cache_bytes / CACHED_DIVISOR;
         Ok(is_large && missing as u64 > blocks_max)
     }
 
@@ -159,7 +160,7 @@ impl Runs {
             if step.is_beyond(fences.key(number + usize::from(step.is_descending))) {
                 break;
             }
-            let block = self.block(section, span(&fences, number)).await?;
+            let block = self.block(section, span(&fences, number), Block::of_entries).await?;
             if let Some(last) = step.add(&block, section.age, &mut taken) {
                 step.held_bytes += block.memory_bytes();
                 if step.held_bytes > 4 * STEP_BYTES && self.layout.kind == Kind::Keyless {
@@ -175,18 +176,24 @@ impl Runs {
     }
 
     async fn fences(&self, section: &Section<'_>) -> Result<Arc<Block>> {
-        self.block(section, span(&section.run.footer, 2 * section.number)).await
+        self.block(section, span(&section.run.footer, 2 * section.number), Block::new).await
     }
 
-    async fn block(&self, section: &Section<'_>, bytes: Range<u64>) -> Result<Arc<Block>> {
+    async fn block(
+        &self,
+        section: &Section<'_>,
+        bytes: Range<u64>,
+        decode: fn(RecordBatch, &Layout) -> Result<Block>,
+    ) -> Result<Arc<Block>> {
         let key = CacheKey::Block(section.run.name, bytes.start);
         if let Some(Run::InMemory(block)) = self.indexes.cache.get(&key) {
             return Ok(block);
         }
         self.fetched_blocks.fetch_add(1, Relaxed);
-        let read = section.run.read(bytes, &self.layout).boxed().await;
+        let read = section.run.read(bytes).boxed().await;
         // The file may have been deleted or replaced.
-        let block = Arc::new(read.inspect_err(|_| self.indexes.cache.remove(section.key))?);
+        let rows = read.inspect_err(|_| self.indexes.cache.remove(section.key))?;
+        let block = Arc::new(decode(rows, &self.layout)?);
         self.indexes.cache.put(key, Run::InMemory(Arc::clone(&block)), None);
         Ok(block)
     }

@@ -5,7 +5,7 @@
 //! can be deleted at any time, and any node can build it again.
 //!
 //! - `key`, `layout`: the order and the columns of entries
-//! - `block`, `run`: sorted entries, in memory and stored
+//! - `block`, `run`, `stored_name`: sorted entries, in memory and stored
 //! - `cache`: keeps those in memory
 //! - `build`: finds or builds the runs of a snapshot
 //! - `merge`, `reader`: read them
@@ -18,13 +18,15 @@ mod layout;
 mod merge;
 mod reader;
 mod run;
+mod stored_name;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
 
+use arrow::datatypes::SchemaRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::ObjectStore;
 use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStore};
 use rainstorm_base::sync::lock;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::size::row_bytes;
@@ -38,12 +40,13 @@ use self::block::Sorted;
 use self::build::Build;
 use self::cache::{Cache, CacheKey};
 pub use self::key::{KeyRange, encode};
-use self::layout::{Kind, Layout, Name, name_of};
+use self::layout::{ColumnSet, Kind, Layout, name_of};
 use self::merge::Runs;
 pub use self::reader::IndexReader;
+use self::stored_name::StoredName;
 use crate::Snapshot;
 
-/// Has a directory for each relation, with the files `FILE-LAYOUT.run`.
+/// Has a directory for each relation, with a file for each stored run.
 const DIRECTORY: &str = "sdfs:///catalog/_timeline/indexes";
 /// The cache gets the memory limit divided by this, and a section a quarter of that.
 const MEMORY_DIVISOR: usize = 8;
@@ -73,6 +76,8 @@ pub struct Indexes {
     builds: Mutex<HashMap<CacheKey, Build>>,
     /// The columns of the indexes that have been read or created, by the URLs of their relations.
     used: Mutex<BTreeMap<String, Used>>,
+    /// The names of the columns that the views of this node read, by the URLs of their relations.
+    wanted: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
 
 /// The layouts of the indexes of one definition, by their columns.
@@ -101,9 +106,9 @@ impl Indexes {
     }
 
     pub(crate) fn with_sizes(context: &ConnectorContext, sizes: Sizes) -> Arc<Self> {
-        let (builds, used) = Default::default();
+        let (builds, used, wanted) = Default::default();
         let (context, cache) = (context.clone(), Cache::new(sizes.cache_bytes));
-        Arc::new(Self { context, sizes, cache, builds, used })
+        Arc::new(Self { context, sizes, cache, builds, used, wanted })
     }
 
     #[cfg(test)]
@@ -121,26 +126,63 @@ impl Indexes {
         self: &Arc<Self>,
         snapshot: &Snapshot,
         columns: &[usize],
-        mut ranges: Vec<KeyRange>,
+        ranges: Vec<KeyRange>,
         is_descending: bool,
     ) -> Result<IndexReader> {
-        let index = self.open(snapshot, columns, AWAITED_BYTES).await?;
+        let schema = &snapshot.relation.schema;
+        let reader = self.reader(snapshot, columns, ranges, schema, None).await?;
+        Ok(IndexReader { is_descending, ..reader })
+    }
+
+    /// Notes that a view reads some columns of a relation. The views of a node share the blocks that have all
+    /// their columns.
+    pub(crate) fn want(&self, relation: &Definition, columns: &SchemaRef) {
+        let names = columns.fields().iter().map(|field| field.name().clone());
+        lock(&self.wanted).entry(relation.url().to_owned()).or_default().extend(names);
+    }
+
+    /// Like [`read`](Self::read), in ascending order, for columns that have been [wanted](Self::want).
+    #[boxed]
+    pub(crate) async fn read_wanted(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        columns: &[usize],
+        ranges: Vec<KeyRange>,
+        wanted: &SchemaRef,
+    ) -> Result<IndexReader> {
+        let names = lock(&self.wanted).get(snapshot.relation.url()).cloned();
+        self.reader(snapshot, columns, ranges, wanted, names.as_ref()).await
+    }
+
+    /// With `names`, the entries have only these columns beside those that sort them.
+    async fn reader(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        columns: &[usize],
+        mut ranges: Vec<KeyRange>,
+        schema: &SchemaRef,
+        names: Option<&BTreeSet<String>>,
+    ) -> Result<IndexReader> {
+        let layout = |columns: &[usize]| -> Result<_> {
+            let whole = self.layout(&snapshot.relation, columns)?;
+            Ok(whole.narrow(names.map_or(ColumnSet::ALL, |names| whole.columns_for(names))))
+        };
+        let index = self.open(snapshot, layout(columns)?, AWAITED_BYTES).await?;
         let mut primary = None;
         if index.layout.kind == Kind::Secondary {
-            primary = Some(self.open(snapshot, &snapshot.relation.key, AWAITED_BYTES).await?);
+            primary =
+                Some(self.open(snapshot, layout(&snapshot.relation.key)?, AWAITED_BYTES).await?);
         }
         ranges.retain(|range| !range.is_empty());
-        let schema = Arc::clone(&snapshot.relation.schema);
-        Ok(IndexReader { index, primary, ranges, is_descending, schema })
+        Ok(IndexReader { index, primary, ranges, is_descending: false, schema: Arc::clone(schema) })
     }
 
     async fn open(
         self: &Arc<Self>,
         snapshot: &Snapshot,
-        columns: &[usize],
+        layout: Arc<Layout>,
         awaited_bytes: u64,
     ) -> Result<Runs> {
-        let layout = self.layout(&snapshot.relation, columns)?;
         let list = self.runs(snapshot, &layout, awaited_bytes).await?;
         Ok(Runs { indexes: Arc::clone(self), layout, list, fetched_blocks: 0.into() })
     }
@@ -174,7 +216,8 @@ impl Indexes {
     pub async fn build(self: &Arc<Self>, snapshot: &Snapshot, columns: &[usize]) -> Result<()> {
         let large = snapshot.files.list.iter().filter(|file| !self.is_small(file));
         let files = snapshot.files.with(large.cloned().collect());
-        self.open(&Snapshot::of_files(&snapshot.relation, files), columns, u64::MAX).await.map(drop)
+        let layout = self.layout(&snapshot.relation, columns)?;
+        self.open(&Snapshot::of_files(&snapshot.relation, files), layout, u64::MAX).await.map(drop)
     }
 
     /// Deletes the stored runs of the files that a snapshot lacks. With `indexes`, it also deletes those of
@@ -186,21 +229,19 @@ impl Indexes {
     pub async fn sweep(&self, snapshot: &Snapshot, indexes: Option<&[Vec<usize>]>) -> Result<()> {
         self.cache.drop_flushed();
         let relation = &snapshot.relation;
-        let name =
-            |file: &crate::stored::StoredFile| format!("{:032x}", name_of(&[&file.identity()]));
-        let files: BTreeSet<_> = snapshot.files.list.iter().map(name).collect();
+        let files: BTreeSet<_> =
+            snapshot.files.list.iter().map(|file| name_of(&[&file.identity()])).collect();
         let layouts: Option<BTreeSet<_>> = indexes.map(|indexes| {
             let all = indexes.iter().chain([&relation.key]);
             let all = all.filter_map(|columns| Layout::new(relation, columns).ok());
-            all.map(|layout| format!("{:032x}.run", layout.name)).collect()
+            all.map(|layout| layout.name).collect()
         });
         if let (Some(indexes), Some(used)) = (indexes, lock(&self.used).get_mut(relation.url())) {
             used.layouts.retain(|columns, _| indexes.contains(columns) || *columns == relation.key);
         }
-        let is_kept = |name: &str| {
-            name.split_once('-').is_some_and(|(file, layout)| {
-                files.contains(file) && layouts.as_ref().is_none_or(|kept| kept.contains(layout))
-            })
+        let is_kept = |name: StoredName| {
+            files.contains(&name.file)
+                && layouts.as_ref().is_none_or(|kept| kept.contains(&name.layout))
         };
         self.delete(relation.url(), is_kept).await
     }
@@ -211,12 +252,18 @@ impl Indexes {
     /// `Storage`.
     #[boxed]
     pub async fn stored_bytes(&self, relation: &Definition, columns: &[usize]) -> Result<u64> {
-        let ending = format!("-{:032x}.run", Layout::new(relation, columns)?.name);
-        let (store, directory) = self.directory_of(relation.url())?;
-        let files: Vec<_> =
-            store.list(Some(&directory)).try_collect().await.map_err(list_failed)?;
-        let own = files.iter().filter(|file| file.location.as_ref().ends_with(&ending));
-        Ok(own.map(|file| file.size).sum())
+        let layout = Layout::new(relation, columns)?.name;
+        let runs = self.list(relation.url()).await?;
+        let is_own = |run: &&ObjectMeta| {
+            StoredName::parse(&run.location).is_some_and(|name| name.layout == layout)
+        };
+        Ok(runs.iter().filter(is_own).map(|run| run.size).sum())
+    }
+
+    /// Lists the stored runs of a relation.
+    async fn list(&self, url: &str) -> Result<Vec<ObjectMeta>> {
+        let (store, directory) = self.directory_of(url)?;
+        store.list(Some(&directory)).try_collect().await.map_err(list_failed)
     }
 
     /// Estimates that size, from a sample of the entries.
@@ -225,7 +272,24 @@ impl Indexes {
     /// `Storage`; `Invalid` if the columns have no order.
     #[boxed]
     pub async fn estimated_bytes(&self, snapshot: &Snapshot, columns: &[usize]) -> Result<u64> {
-        let layout = Layout::new(&snapshot.relation, columns)?;
+        self.estimated_bytes_for(snapshot, columns, None).await
+    }
+
+    /// Like [`estimated_bytes`](Self::estimated_bytes), for views that read the columns with these names.
+    ///
+    /// # Errors
+    /// `Storage`; `Invalid` if the columns have no order.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn estimated_bytes_for(
+        &self,
+        snapshot: &Snapshot,
+        columns: &[usize],
+        names: Option<&BTreeSet<String>>,
+    ) -> Result<u64> {
+        let whole = Layout::new(&snapshot.relation, columns)?;
+        let narrow = names.map(|names| whole.narrow(whole.columns_for(names)));
+        let layout = narrow.filter(|narrow| narrow.is_stored_narrow()).unwrap_or(whole);
         let (sample, rows) = snapshot.sample(&layout.schema, &self.context).await?;
         let bytes: usize = sample.iter().map(row_bytes).sum();
         let entries = Sorted::new(sample.into_iter().map(Batch::insert).collect(), &layout)?;
@@ -255,14 +319,13 @@ impl Indexes {
         Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
     }
 
-    async fn delete(&self, url: &str, is_kept: impl Fn(&str) -> bool) -> Result<()> {
-        let (store, directory) = self.directory_of(url)?;
-        let listed = store.list(Some(&directory)).map_ok(|file| file.location);
-        let mut paths: Vec<_> = listed.try_collect().await.map_err(sweep_failed)?;
-        paths.retain(|path| !path.filename().is_some_and(&is_kept));
+    async fn delete(&self, url: &str, is_kept: impl Fn(StoredName) -> bool) -> Result<()> {
+        let (store, _) = self.directory_of(url)?;
+        let mut paths: Vec<_> = self.list(url).await?.into_iter().map(|run| run.location).collect();
+        paths.retain(|path| !StoredName::parse(path).is_some_and(&is_kept));
         // Otherwise an index that is created again would seem to have its runs.
-        for key in paths.iter().filter_map(key_of) {
-            self.cache.remove(&key);
+        for name in paths.iter().filter_map(StoredName::parse) {
+            self.cache.remove(&name.cache_key());
         }
         let mut deleted = store.delete_stream(stream::iter(paths).map(Ok).boxed());
         while let Some(deleted) = deleted.next().await {
@@ -282,23 +345,11 @@ impl Indexes {
     fn path_of(
         &self,
         relation: &Definition,
-        key: CacheKey,
+        name: StoredName,
     ) -> Result<(Arc<dyn ObjectStore>, Path)> {
-        let CacheKey::File(layout, file) = key else {
-            return Err(Error::Internal("only the run of a file is stored".to_owned()));
-        };
         let (store, directory) = self.directory_of(relation.url())?;
-        Ok((store, directory.join(format!("{file:032x}-{layout:032x}.run"))))
+        Ok((store, directory.join(name.to_string())))
     }
-}
-
-/// Returns the key of the run that is stored at a path.
-fn key_of(path: &Path) -> Option<CacheKey> {
-    let (file, layout) = path.filename()?.strip_suffix(".run")?.split_once('-')?;
-    Some(CacheKey::File(
-        Name::from_str_radix(layout, 16).ok()?,
-        Name::from_str_radix(file, 16).ok()?,
-    ))
 }
 
 fn list_failed(error: object_store::Error) -> Error {

@@ -95,8 +95,8 @@ impl StoredRun {
         Ok(Some(Self { file, name, footer: Block::new(footer, layout)? }))
     }
 
-    pub(super) async fn read(&self, range: Range<u64>, layout: &Layout) -> Result<Block> {
-        Block::new(self.file.read(range).await?, layout)
+    pub(super) async fn read(&self, range: Range<u64>) -> Result<RecordBatch> {
+        self.file.read(range).await
     }
 }
 

@@ -142,3 +142,43 @@ async fn a_sweep_deletes_the_runs_of_dropped_indexes_and_of_removed_files() {
     indexes.sweep(&relation.snapshot().await, None).await.unwrap();
     assert_eq!(runs_of(&relation).await.1.len(), 0);
 }
+
+/// Reads all rows in the order of `v`, as a view that wants some columns.
+pub(super) async fn read_wanted(
+    indexes: &Arc<Indexes>,
+    snapshot: &Snapshot,
+    columns: &str,
+) -> Vec<String> {
+    let columns = schema(columns);
+    indexes.want(&snapshot.relation, &columns);
+    let all = vec![KeyRange::default()];
+    let mut reader = indexes.read_wanted(snapshot, &[2], all, &columns).await.unwrap();
+    let mut rows = Vec::new();
+    while let Some(batch) = reader.next(usize::MAX).await.unwrap() {
+        rows.extend(rows_as_text(&batch));
+    }
+    rows
+}
+
+#[tokio::test]
+async fn views_on_all_nodes_share_one_run_with_only_their_columns() {
+    let mut relation = Relation::new(Layout::default());
+    let rows: Vec<_> = (0..100).map(|number| format!("{number}|{number:x>50}|7")).collect();
+    let parts = vec![Part::Rows(batch(&relation.definition.schema, &rows))];
+    relation.changes.push(Arc::new(Change { at: Timestamp(1), parts, ..Change::default() }));
+    relation.flush().await;
+    let snapshot = relation.snapshot().await;
+    let mut stored = Vec::new();
+    for (columns, first) in [("v INT", "7"), ("k INT, v INT", "0|7"), ("v INT", "7")] {
+        let node = Indexes::with_sizes(&relation.context, TINY_RUNS);
+        let found = sorted(read_wanted(&node, &snapshot, columns).await);
+        assert_eq!((found.len(), found[0].as_str()), (100, first));
+        let [run] = &runs_of(&relation).await.1[..] else { panic!("a run has not been replaced") };
+        assert_eq!(node.stored_bytes(&relation.definition, &[2]).await.unwrap(), run.size);
+        stored.push(run.location.filename().unwrap().rsplit('-').next().unwrap().to_owned());
+    }
+    // The names end with the bits of the omitted columns.
+    assert_eq!(stored, ["6.run", "4.run", "4.run"]);
+    Indexes::new(&relation.context).sweep(&snapshot, Some(&[])).await.unwrap();
+    assert!(runs_of(&relation).await.1.is_empty());
+}

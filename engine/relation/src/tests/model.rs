@@ -196,6 +196,10 @@ impl Test {
             let wanted: Vec<_> = self.rows.iter().copied().filter(is_wanted).collect();
             assert_eq!(sorted(found), texts(&wanted));
         }
+        for node in [Indexes::with_sizes(context, indexes::TINY_RUNS), Indexes::new(context)] {
+            let values = sorted(self.rows.iter().map(|row| row.2.to_string()).collect());
+            assert_eq!(sorted(indexes::read_wanted(&node, snapshot, "v INT").await), values);
+        }
     }
 
     async fn check(&self, number: u8) {
