@@ -46,6 +46,8 @@ use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
 pub use aggregate::composite::Composite;
 pub use aggregate::counted::is_counted;
 #[doc(hidden)]
+pub use aggregate::exact;
+#[doc(hidden)]
 pub use aggregate::sum::{SumResult, Total, total_type};
 pub use aggregate::sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
 #[doc(hidden)]
@@ -129,6 +131,7 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
         patched_aggregates::functions(),
         aggregate::composite::functions(),
         aggregate::counted::functions(),
+        exact::frames::functions(),
     ]
     .concat()
 }

@@ -374,6 +374,7 @@ pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
     // Internal functions that replace operators cannot be called from SQL.
     let name = &name.to_lowercase();
     if Arithmetic::of(name).is_some()
+        || rainstorm_functions::exact::is_exact_variant(name)
         || [CHECKED_CHAIN, CHECKED_CONCAT, STAGED, WIDE_SUM, WRAPPING_SUM].contains(&name.as_str())
     {
         return false;

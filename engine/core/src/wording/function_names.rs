@@ -77,6 +77,10 @@ pub const CHANGE_WEIGHT: &str = "change_weight";
 pub const WRAPPING_SUM: &str = "wrapping_sum";
 /// The SUM that returns its full-width total. It is for partial results, which are not emitted.
 pub const WIDE_SUM: &str = "wide_sum";
+/// The SUM of a sliding frame of floats that rounds only its result.
+pub const EXACT_SUM: &str = "exact_sum";
+/// Like [`EXACT_SUM`], for AVG.
+pub const EXACT_AVG: &str = "exact_avg";
 
 pub const CHECKED_ADD: &str = "checked_add";
 pub const CHECKED_SUBTRACT: &str = "checked_subtract";
@@ -100,10 +104,14 @@ pub fn operator_of(function: &str) -> Option<Operator> {
     ANY_FUNCTIONS.iter().find(|(_, name)| *name == function).map(|(op, _)| *op)
 }
 
-/// Returns the SQL name of an aggregate function: `sum` for the internal variants of SUM.
+/// Returns the SQL name of an aggregate function: `sum` for the internal variants of SUM, and so on.
 #[must_use]
 pub fn aggregate_name(function: &str) -> &str {
-    if [WRAPPING_SUM, WIDE_SUM].contains(&function) { "sum" } else { function }
+    match function {
+        WRAPPING_SUM | WIDE_SUM | EXACT_SUM => "sum",
+        EXACT_AVG => "avg",
+        other => other,
+    }
 }
 
 /// Returns the operator that a checked arithmetic function stands for.

@@ -108,6 +108,8 @@ const INTERNAL: &[&str] = &[
     FLINK_DECIMAL_CHAIN,
     EQUAL_FLOATS,
     EQUAL_NANS,
+    rainstorm_core::wording::function_names::EXACT_AVG,
+    rainstorm_core::wording::function_names::EXACT_SUM,
     FIRST_IN_ORDER,
     super::EXACT_INTERVAL,
     super::FLINK_CEIL,

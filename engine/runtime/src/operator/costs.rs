@@ -9,7 +9,7 @@ use rainstorm_functions::aggregate_name;
 
 use super::aggregate::accumulators::column;
 use super::aggregate::call::Aggregate;
-use super::over::over_aggregate::affected_rows::reach;
+use super::over::over_aggregate::affected_rows::Reach;
 
 /// Describes each such cost in a [dataflow](rainstorm_core::graph::JobGraph::dataflow).
 #[doc(hidden)]
@@ -40,7 +40,7 @@ fn costs_in(node: &OperatorNode) -> Vec<String> {
             names.map(|name| format!("{name} handles all rows of its group")).collect()
         }
         OperatorSpec::OverAggregate(spec) => {
-            let calls = spec.calls.iter().filter(|call| reach(call).is_none());
+            let calls = spec.calls.iter().filter(|call| Reach::of(call).is_none());
             let names = calls.map(|call| aggregate_name(call.function.name()));
             names.map(|name| format!("{name} may recompute all rows of its partition")).collect()
         }

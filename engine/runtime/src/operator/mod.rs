@@ -47,7 +47,6 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::time::{TimestampMs, Watermark};
 
 use crate::state::{Counts, EventTimeStatus, SpillLayout, StateReader, StateWriter};
-pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
 pub(crate) use changelog::collect_errors::skipped_rows;

@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use datafusion::common::internal_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::{Expr, Window};
+use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::graph::{
     ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, RunningAggregateSpec,
     RunningCall,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::Zone;
 use rainstorm_core::wording::with_sql_types;
+use rainstorm_functions::exact::exact_variant;
 
 use super::keyed::Ordered;
 use crate::lower::relation::Relation;
@@ -49,9 +52,15 @@ impl Lowering<'_> {
             self.ordered(below, &first.partition_by, &first.order_by)?;
         let calls = calls.into_iter().zip(outputs);
         let calls = calls.map(|(call, output)| self.over_call(call, output, &input, window));
-        let calls = calls.collect::<Result<Vec<_>>>()?;
+        let mut calls = calls.collect::<Result<Vec<_>>>()?;
         let changelog = node.properties.changes;
         let emit = if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final };
+        if emit == Emit::Changes && self.version >= SemanticsVersion::V5 {
+            let schema = input.schema(&self.flow)?;
+            for call in &mut calls {
+                make_exact(call, schema);
+            }
+        }
         if !node.properties.bounded {
             self.warn_of_over(&keys, &input.schema(&self.flow)?.fields().clone());
         }
@@ -130,6 +139,20 @@ impl Lowering<'_> {
             frame: params.window_frame.clone(),
             output: Arc::clone(output),
         })
+    }
+}
+
+/// Makes the sum of a sliding frame of floats independent of the rows before that frame.
+fn make_exact(call: &mut OverCall, input: &SchemaRef) {
+    let is_double =
+        |arg: &PhysicalExprRef| arg.data_type(input).is_ok_and(|kind| kind == DataType::Float64);
+    let slides = !call.frame.start_bound.is_unbounded() && !call.frame.end_bound.is_unbounded();
+    if slides
+        && !call.distinct
+        && call.args.iter().all(is_double)
+        && let Some(exact) = exact_variant(call.function.name())
+    {
+        call.function = exact.into();
     }
 }
 

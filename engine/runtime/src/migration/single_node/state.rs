@@ -13,10 +13,10 @@ use datafusion::physical_expr::aggregate::AggregateExprBuilder;
 use datafusion::physical_expr::expressions::lit;
 use rainstorm_core::Result;
 use rainstorm_core::graph::{AggregateCall, ChangelogMode, OperatorSpec};
+use rainstorm_functions::exact::exact_sum_bytes;
 use rainstorm_functions::{aggregate_name, total_type};
 
 use crate::migration::Upgrader;
-use crate::operator::exact_sum_bytes;
 
 /// Columns before the keys: a group's row count and whether it was emitted, or a slice's start and
 /// end.

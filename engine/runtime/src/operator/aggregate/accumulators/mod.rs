@@ -5,7 +5,6 @@
 
 mod count;
 mod distinct;
-mod exact_sum;
 mod fallback;
 mod first_last;
 mod journal;
@@ -36,10 +35,11 @@ use distinct::Distinct;
 use fallback::Fallback;
 use first_last::FirstLast;
 use min_max::MinMax;
-use moments::{Moments, Statistic};
+use moments::Moments;
 use rainstorm_core::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::aggregate_name;
+use rainstorm_functions::exact::Statistic;
 use recomputed::Recomputed;
 use retractable_min_max::RetractableMinMax;
 use sliding_frame::SlidingFrame;
@@ -47,7 +47,6 @@ use values::{Natives, RowValues, Values};
 
 use super::call::{Aggregate, Arguments};
 use crate::state::memory::pages::Pages;
-pub(crate) use exact_sum::exact_sum_bytes;
 pub(crate) use journal::{ValueChanges, ValueLists};
 pub(crate) use membership::Membership;
 pub(crate) use window_distinct::WindowDistinct;

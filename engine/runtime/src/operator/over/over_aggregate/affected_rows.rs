@@ -1,43 +1,109 @@
 //! Finds the rows of a group that must be recomputed after a change.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
-use arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, AsArray as _};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Float64Type, IntervalMonthDayNano};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::expressions::Literal;
 use rainstorm_core::graph::OverCall;
-use rainstorm_core::work;
+use rainstorm_core::time::nanos_of_unit;
+use rainstorm_core::{Error, Result, work};
 use rainstorm_functions::aggregate_name;
+use rainstorm_functions::exact::is_exact_variant;
 
 use crate::state::memory::pages::ArenaRef;
 use crate::state::memory::ranked::RankedRow;
 use crate::state::table::ordered_groups::OrderedGroups;
 
-/// Returns how many rows before or after its own a call's result depends on at most. `None` means
-/// that it may depend on all rows of the group.
-pub(crate) fn reach(call: &OverCall) -> Option<usize> {
-    let is_exact = match aggregate_name(call.function.name()) {
-        "lead" | "lag" if call.ignore_nulls => return None,
-        "lead" | "lag" => {
-            let Some(offset) = call.args.get(1) else { return Some(1) };
-            return distance(offset.downcast_ref::<Literal>()?.value());
+/// The search for the end of a RANGE takes this many rows at once, or more.
+const RANGE_ROWS_MIN: usize = 32;
+
+/// How far from a row the rows can be that its results depend on.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Reach {
+    rows: usize,
+    /// The difference of their sort keys, if a call has a RANGE.
+    range: Option<f64>,
+}
+
+impl Reach {
+    /// Returns `None` if the result of a call may depend on all rows of the group.
+    pub(crate) fn of(call: &OverCall) -> Option<Self> {
+        let rows = |rows| Self { rows, range: None };
+        let is_exact = match aggregate_name(call.function.name()) {
+            "lead" | "lag" if call.ignore_nulls => return None,
+            "lead" | "lag" => {
+                let Some(offset) = call.args.get(1) else { return Some(rows(1)) };
+                return distance(offset.downcast_ref::<Literal>()?.value()).map(rows);
+            }
+            "first_value" | "last_value" | "nth_value" | "count" | "min" | "max" | "bool_and"
+            | "bool_or" | "median" | "percentile_cont" => true,
+            // The rounding of other float sums depends on their first row, so a retraction computed
+            // from part of the group could differ from the emitted row.
+            "sum" | "avg" => {
+                !call.output.data_type().is_floating() || is_exact_variant(call.function.name())
+            }
+            _ => false,
+        };
+        let bounds = [&call.frame.start_bound, &call.frame.end_bound];
+        let offsets = bounds.into_iter().filter_map(|bound| match bound {
+            WindowFrameBound::CurrentRow => None,
+            WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset) => {
+                Some(offset)
+            }
+        });
+        match call.frame.units {
+            WindowFrameUnits::Rows if is_exact => {
+                Some(rows(offsets.map(distance).try_fold(0, |most, rows| Some(rows?.max(most)))?))
+            }
+            // With an offset, there is exactly one sort key.
+            WindowFrameUnits::Range if is_exact => {
+                let lengths = offsets.map(length).collect::<Option<Vec<_>>>()?;
+                Some(Self { rows: 0, range: Some(lengths.into_iter().reduce(f64::max)?) })
+            }
+            _ => None,
         }
-        "first_value" | "last_value" | "nth_value" | "count" | "min" | "max" | "bool_and"
-        | "bool_or" | "median" | "percentile_cont" => true,
-        // The rounding of a sliding float sum depends on its first row, so a retraction computed
-        // from part of the group could differ from the emitted row.
-        "sum" | "avg" => !call.output.data_type().is_floating(),
-        _ => false,
-    };
-    if !is_exact || call.frame.units != WindowFrameUnits::Rows {
-        return None;
     }
-    let of_bound = |bound: &WindowFrameBound| match bound {
-        WindowFrameBound::CurrentRow => Some(0),
-        WindowFrameBound::Preceding(rows) | WindowFrameBound::Following(rows) => distance(rows),
+
+    /// Returns the reach of two calls together.
+    pub(super) fn with(self, other: Self) -> Self {
+        let range = self.range.into_iter().chain(other.range).reduce(f64::max);
+        Self { rows: self.rows.max(other.rows), range }
+    }
+}
+
+/// Returns at least the length of a RANGE offset, in nanoseconds if it is an interval. `None` stands for
+/// UNBOUNDED too.
+fn length(offset: &ScalarValue) -> Option<f64> {
+    const HOUR: f64 = 3600e9;
+    if let ScalarValue::IntervalMonthDayNano(interval) = offset {
+        let IntervalMonthDayNano { months, days, nanoseconds } = (*interval)?;
+        // A change of daylight saving time can add to the days.
+        let days = 31.0 * f64::from(months).abs() + f64::from(days).abs();
+        return Some(26.0 * HOUR * days + (nanoseconds as f64).abs());
+    }
+    offset.data_type().is_numeric().then_some(())?;
+    f64::try_from(offset.cast_to(&DataType::Float64).ok()?).ok().map(f64::abs)
+}
+
+/// Returns a sort key in the unit of [`length`], or `None` if it is NULL or has another type.
+fn position(key: &ArrayRef) -> Option<f64> {
+    let (key, unit) = match key.data_type() {
+        DataType::Date32 => (cast(key, &DataType::Int64).ok()?, 86_400e9),
+        kind @ DataType::Timestamp(..) => {
+            (cast(key, &DataType::Int64).ok()?, nanos_of_unit(kind) as f64)
+        }
+        // The bounds of frames would be rounded to FLOAT.
+        DataType::Float32 => return None,
+        kind if kind.is_numeric() => (Arc::clone(key), 1.0),
+        _ => return None,
     };
-    Some(of_bound(&call.frame.start_bound)?.max(of_bound(&call.frame.end_bound)?))
+    let key = cast(&key, &DataType::Float64).ok()?;
+    Some(key.as_primitive::<Float64Type>().iter().next()?? * unit)
 }
 
 /// Returns the absolute value of a number of rows; `None` for NULL, which stands for UNBOUNDED.
@@ -62,29 +128,57 @@ pub(super) fn affected_rows(
     groups: &OrderedGroups,
     id: u32,
     changes: &mut [Change],
-    reach: Option<usize>,
-) -> [Vec<ArenaRef>; 2] {
+    reach: Option<Reach>,
+    sort_column: usize,
+) -> Result<[Vec<ArenaRef>; 2]> {
     let compare = |one: ArenaRef, other: ArenaRef| groups.row(one).cmp(groups.row(other));
     changes.sort_unstable_by(|one, other| compare(one.place, other.place));
     // The changed row itself, and twice the reach.
-    let context = reach.map_or(usize::MAX, |reach| reach.saturating_mul(2).saturating_add(1));
-    let group = groups.group(id);
+    let context = reach.map_or(usize::MAX, |reach| reach.rows.saturating_mul(2).saturating_add(1));
+    let range = reach.and_then(|reach| reach.range);
+    let all = usize::try_from(groups.group(id).len()).unwrap_or(0);
     let mut rows: Vec<RankedRow> = Vec::new();
-    if context.saturating_mul(changes.len()) < usize::try_from(group.len()).unwrap_or(0) {
-        for change in &*changes {
-            let (before, after) = groups.around(id, change.place);
-            take_standing(before, context, &mut rows);
-            take_standing(after, context, &mut rows);
+    let mut is_excerpt =
+        context.max(range.map_or(0, |_| RANGE_ROWS_MIN)).saturating_mul(changes.len()) < all;
+    let position_of =
+        |place| Ok::<_, Error>(position(groups.decode(&[id], &[place])?.column(sort_column)));
+    for change in changes.iter().take(if is_excerpt { usize::MAX } else { 0 }) {
+        let own = if range.is_some() { position_of(change.place)? } else { None };
+        let is_beyond = |row: &RankedRow| match range {
+            Some(range) => Ok(are_apart(own, position_of(row.place)?, 2.0 * range)),
+            None => Ok(true),
+        };
+        let (before, after) = groups.around(id, change.place);
+        take_near(before, context, is_beyond, &mut rows)?;
+        take_near(after, context, is_beyond, &mut rows)?;
+        if rows.len() > all {
+            is_excerpt = false;
+            break;
         }
+    }
+    if is_excerpt {
         rows.sort_unstable_by(|one, other| compare(one.place, other.place));
         rows.dedup_by(|one, other| compare(one.place, other.place).is_eq());
     } else {
-        group.visit(|row| {
+        rows.clear();
+        groups.group(id).visit(|row| {
             rows.push(*row);
             true
         });
     }
-    versions(groups, rows, changes, context)
+    // All copies of a row are in the same RANGE.
+    Ok(versions(groups, rows, changes, range.map_or(context, |_| usize::MAX)))
+}
+
+/// Returns whether two [positions](position) certainly differ by more than `distance`. NULLs are peers.
+fn are_apart(one: Option<f64>, other: Option<f64>, distance: f64) -> bool {
+    match (one, other) {
+        (Some(one), Some(other)) => {
+            let rounding = (one.abs() + other.abs() + distance) * 8.0 * f64::EPSILON;
+            (one - other).abs() > distance + rounding
+        }
+        _ => one.is_some() != other.is_some(),
+    }
 }
 
 /// Returns some consecutive rows as they were before their sorted `changes` and as they are now. Of the
@@ -123,16 +217,25 @@ pub(super) fn versions(
     }
 }
 
-/// Appends rows until `count` of them have a positive multiplicity.
-fn take_standing<'a>(
-    mut rows: impl Iterator<Item = &'a RankedRow>,
-    mut count: usize,
+/// Appends rows until `count` of them have a positive multiplicity, and the last is beyond the range. That
+/// test is expensive, so the count doubles after each.
+fn take_near<'a>(
+    rows: impl Iterator<Item = &'a RankedRow>,
+    count: usize,
+    is_beyond: impl Fn(&RankedRow) -> Result<bool>,
     taken: &mut Vec<RankedRow>,
-) {
-    while count > 0
-        && let Some(row) = rows.next()
-    {
-        count -= usize::from(row.copies > 0);
+) -> Result<()> {
+    let mut standing = 0;
+    let mut next_test = count;
+    for row in rows {
+        standing += usize::from(row.copies > 0);
         taken.push(*row);
+        if standing == next_test {
+            if is_beyond(row)? {
+                break;
+            }
+            next_test = (2 * next_test).max(RANGE_ROWS_MIN);
+        }
     }
+    Ok(())
 }

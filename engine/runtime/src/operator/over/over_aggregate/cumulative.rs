@@ -1,91 +1,136 @@
-//! Recomputes ranks and running totals from the nearest changed row on, and only while they differ.
+//! Recomputes ranks and running aggregates from the nearest changed row on, and only while they differ.
 //!
 //! A large group is divided into *segments*, each beginning with the first of some peers. The *carry* of a
 //! segment sums up all earlier rows, so its results follow from its own rows and that carry. Segments
-//! are never saved: the first change after a restore computes the whole group.
+//! are never saved: the first change after a restore computes all rows before it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, Scalar};
-use arrow::compute::is_null;
-use arrow::compute::kernels::zip::zip;
-use arrow::compute::kernels::{cmp, numeric};
-use arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
+use arrow::compute::filter;
+use arrow::compute::kernels::numeric;
+use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::WindowFrameBound;
+use datafusion::error::Result as DataFusionResult;
+use datafusion::logical_expr::{WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition};
+use datafusion::physical_expr::PhysicalExprRef;
+use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
+use rainstorm_core::Result;
+use rainstorm_core::batch::columns::cast_to_field;
 use rainstorm_core::graph::{OverAggregateSpec, OverCall};
-use rainstorm_core::{Error, Result};
-use rainstorm_functions::WIDE_SUM;
+use rainstorm_core::memory::generated;
+use rainstorm_functions::aggregate_name;
 
 use super::affected_rows::{Change, versions};
-use super::{Changes, Computed, OverAggregate};
+use super::{Changes, Computed, OverAggregate, failed_call};
+use crate::state::memory::pages::ArenaRef;
+use crate::state::memory::ranked::RankedRow;
 
 /// The usual number of rows in a segment.
 const SEGMENT_ROWS: usize = 128;
 
-/// A value for each call, or none before the first row.
-type Carry = Vec<ScalarValue>;
-/// The carry of each segment but the first, by the encoded sort key at which it begins.
-type Segments = BTreeMap<Box<[u8]>, Carry>;
+/// The state of each call. Before the first row, the states are empty.
+type Carry = Vec<Vec<ScalarValue>>;
+/// An encoded sort key.
+type Start = Box<[u8]>;
+/// The carry of each segment but the first, by the sort key at which it begins.
+type Segments = BTreeMap<Start, Carry>;
 
-/// How a call's results within a segment are combined with its carry.
-#[derive(Debug, Clone, Copy)]
-enum Combination {
-    /// The carry is the last earlier result, and is added.
-    Sum,
-    /// The carry is the number of earlier rows, and is added.
+/// How a call continues after earlier rows.
+enum Continuation {
+    /// The state is the last earlier result, and is added.
+    Number,
+    /// The state is the number of earlier rows, and is added.
     Rank,
-    Minimum,
-    Maximum,
+    /// The state is that of an accumulator. Floats are added in the same order as without segments.
+    Aggregate(Box<AggregateFunctionExpr>),
 }
 
-impl Combination {
-    fn of(call: &OverCall) -> Option<Self> {
+impl Continuation {
+    fn of(call: &OverCall, input: &SchemaRef) -> Option<Self> {
         let is_running = call.frame.start_bound.is_unbounded()
             && call.frame.end_bound == WindowFrameBound::CurrentRow
             && !call.distinct;
-        // Rounding would make a sum of floats depend on the segments.
         let output = call.output.data_type();
-        let is_exact = output.is_integer() || output.is_decimal();
-        let is_time = matches!(output, DataType::Timestamp(..) | DataType::Date32);
-        match call.function.name() {
-            "row_number" | "dense_rank" => Some(Self::Sum),
-            "rank" => Some(Self::Rank),
-            "count" | "sum" | WIDE_SUM if is_running && is_exact => Some(Self::Sum),
-            "min" if is_running && (is_exact || is_time) => Some(Self::Minimum),
-            "max" if is_running && (is_exact || is_time) => Some(Self::Maximum),
+        match (aggregate_name(call.function.name()), &call.function) {
+            ("row_number" | "dense_rank", _) => Some(Self::Number),
+            ("rank", _) => Some(Self::Rank),
+            (
+                "count" | "sum" | "avg" | "min" | "max",
+                WindowFunctionDefinition::AggregateUDF(function),
+            ) if is_running && output.is_primitive() => {
+                let builder = AggregateExprBuilder::new(Arc::clone(function), call.args.clone());
+                let aggregate = builder.schema(Arc::clone(input)).alias(call.output.name()).build();
+                Some(Self::Aggregate(Box::new(aggregate.ok()?)))
+            }
             _ => None,
         }
     }
+}
 
-    fn apply(self, own: &ArrayRef, carry: &ScalarValue) -> datafusion::error::Result<ArrayRef> {
-        let carry = Scalar::new(carry.to_array()?);
-        Ok(match self {
-            Self::Sum | Self::Rank => {
-                // Adding decimals raises their precision.
-                let sums = numeric::add(own, &carry)?.to_data().into_builder();
-                let sums =
-                    arrow::array::make_array(sums.data_type(own.data_type().clone()).build()?);
-                zip(&is_null(own)?, &carry, &sums)?
-            }
-            Self::Minimum => zip(&cmp::lt(own, &carry)?, own, &carry)?,
-            Self::Maximum => zip(&cmp::gt(own, &carry)?, own, &carry)?,
-        })
+/// Adds the state of a rank to the results that some rows have alone, and advances the state.
+fn continue_rank(
+    own: &ArrayRef,
+    counts_rows: bool,
+    state: &mut Vec<ScalarValue>,
+) -> DataFusionResult<ArrayRef> {
+    let earlier = state.pop().map_or_else(|| ScalarValue::new_zero(own.data_type()), Ok)?;
+    let results = numeric::add(own, &earlier.to_scalar()?)?;
+    state.push(if counts_rows {
+        earlier.add(ScalarValue::from(own.len() as u64).cast_to(own.data_type())?)?
+    } else {
+        ScalarValue::try_from_array(&results, own.len() - 1)?
+    });
+    Ok(results)
+}
+
+/// Computes a running aggregate, and advances its state. `is_last` tells at which rows a frame ends.
+fn continue_aggregate(
+    aggregate: &AggregateFunctionExpr,
+    call: &OverCall,
+    rows: &RecordBatch,
+    is_last: impl Fn(usize) -> bool,
+    state: &mut Vec<ScalarValue>,
+) -> DataFusionResult<ArrayRef> {
+    let values =
+        |expr: &PhysicalExprRef| generated::evaluate(expr, rows)?.into_array(rows.num_rows());
+    let args = call.args.iter().map(values).collect::<DataFusionResult<Vec<_>>>()?;
+    let taken = call.filter.as_ref().map(values).transpose()?;
+    let mut accumulator = aggregate.create_accumulator()?;
+    if !state.is_empty() {
+        accumulator.merge_batch(
+            &state.iter().map(ScalarValue::to_array).collect::<DataFusionResult<Vec<_>>>()?,
+        )?;
     }
+    let mut results = Vec::with_capacity(rows.num_rows());
+    for last in (0..rows.num_rows()).filter(|row| is_last(*row)) {
+        let first = results.len();
+        let new = |values: &ArrayRef| values.slice(first, last + 1 - first);
+        let of_arg = |arg| match &taken {
+            Some(taken) => filter(&new(arg), new(taken).as_boolean()),
+            None => Ok(new(arg)),
+        };
+        accumulator.update_batch(&args.iter().map(of_arg).collect::<Result<Vec<_>, _>>()?)?;
+        results.resize(last + 1, accumulator.evaluate()?);
+    }
+    *state = accumulator.state()?;
+    ScalarValue::iter_to_array(results)
 }
 
 /// The segments of the large groups of an operator whose calls are all cumulative.
 pub(super) struct Cumulative {
-    calls: Vec<Combination>,
+    calls: Vec<Continuation>,
     groups: BTreeMap<u32, Segments>,
     segments: usize,
 }
 
 impl Cumulative {
     /// Returns `None` if a call is not cumulative.
-    pub(super) fn new(spec: &OverAggregateSpec) -> Option<Self> {
-        let calls = spec.calls.iter().map(Combination::of).collect::<Option<_>>()?;
+    pub(super) fn new(spec: &OverAggregateSpec, input: &SchemaRef) -> Option<Self> {
+        let calls =
+            spec.calls.iter().map(|call| Continuation::of(call, input)).collect::<Option<_>>()?;
         (!spec.order_by.is_empty()).then_some(Self { calls, groups: BTreeMap::new(), segments: 0 })
     }
 
@@ -94,40 +139,10 @@ impl Cumulative {
         rows > 2 * SEGMENT_ROWS as i64 || self.groups.contains_key(&id)
     }
 
-    /// Returns the carry after the first `rows` rows of a segment.
-    fn carry_after(&self, segment: &Computed, rows: usize, carry: &Carry) -> Result<Carry> {
-        if rows == 0 {
-            return Ok(carry.clone());
-        }
-        let value = |(index, (call, results)): (usize, (&Combination, &ArrayRef))| match call {
-            Combination::Rank => {
-                let own = ScalarValue::from(rows as u64).cast_to(results.data_type())?;
-                carry.get(index).map_or(Ok(own.clone()), |earlier| earlier.add(&own))
-            }
-            _ => ScalarValue::try_from_array(results, rows - 1),
-        };
-        let values = self.calls.iter().zip(&segment.results).enumerate().map(value);
-        values.collect::<Result<_, _>>().map_err(failed)
-    }
-
-    /// Turns the results that a segment would have alone into those within its group.
-    pub(super) fn add_carry(&self, results: &mut [ArrayRef], carry: &[ScalarValue]) -> Result<()> {
-        for ((call, results), carry) in self.calls.iter().zip(results).zip(carry) {
-            if !carry.is_null() {
-                *results = call.apply(results, carry).map_err(failed)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Returns an estimate of the memory in use, with 128 bytes for a sort key and its tree entry.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.segments * (128 + self.calls.len() * size_of::<ScalarValue>())
+        self.segments * (128 + self.calls.len() * 2 * size_of::<ScalarValue>())
     }
-}
-
-fn failed(error: datafusion::error::DataFusionError) -> Error {
-    Error::compute("continue the results of an OVER function", error)
 }
 
 impl OverAggregate {
@@ -145,7 +160,7 @@ impl OverAggregate {
         let mut segments = cumulative.groups.remove(&id).unwrap_or_default();
         cumulative.segments -= segments.len();
         // The next segment with its old and its new carry, if these differ.
-        let mut next: Option<(Box<[u8]>, [Carry; 2])> = None;
+        let mut next: Option<(Start, [Carry; 2])> = None;
         let with_change = |change: &Change, segments: &Segments| {
             let earlier = (Bound::Unbounded, Bound::Included(groups.order_of(change.place)));
             let found = segments.range::<[u8], _>(earlier).next_back();
@@ -153,31 +168,22 @@ impl OverAggregate {
                 found.map(|(start, carry)| (start.clone(), carry.clone())).unwrap_or_default();
             (start, [carry.clone(), carry])
         };
-        while let Some((start, [old_carry, new_carry])) =
+        while let Some((start, [mut old, mut new])) =
             next.take().or_else(|| Some(with_change(changes.first()?, &segments)))
         {
-            let later = (Bound::Excluded(&*start), Bound::Unbounded);
-            let end = segments.range::<[u8], _>(later).next().map(|(end, _)| end.clone());
-            let is_within = |place| end.as_deref().is_none_or(|end| groups.order_of(place) < end);
-            let rows = groups.rows_from(id, &start).take_while(|row| is_within(row.place));
-            let (own, rest) =
-                changes.split_at(changes.partition_point(|change| is_within(change.place)));
+            let (rows, end) = self.segment(id, &start, &segments);
+            let is_within = |change: &Change| {
+                end.as_deref().is_none_or(|end| groups.order_of(change.place) < end)
+            };
+            let (own, rest) = changes.split_at(changes.partition_point(is_within));
             changes = rest;
-            let [before, after] = versions(groups, rows.copied().collect(), own, usize::MAX);
-            let before =
-                self.compute(id, before, |results| cumulative.add_carry(results, &old_carry))?;
-            let after =
-                self.compute(id, after, |results| cumulative.add_carry(results, &new_carry))?;
-            for first in self.cuts(&after) {
-                let carry = cumulative.carry_after(&after, first, &new_carry)?;
-                segments.insert(groups.order_of(after.places[first]).into(), carry);
-            }
+            let [before, after] = versions(groups, rows, own, usize::MAX);
+            let before = self.continued(cumulative, id, &before, &mut old)?;
+            let after = self.continued(cumulative, id, &after, &mut new)?;
             if after.places.len() < SEGMENT_ROWS / 4 {
                 segments.remove(&start);
             }
             if let Some(end) = end {
-                let old = cumulative.carry_after(&before, before.places.len(), &old_carry)?;
-                let new = cumulative.carry_after(&after, after.places.len(), &new_carry)?;
                 segments.insert(end.clone(), new.clone());
                 next = (old != new).then_some((end, [old, new]));
             }
@@ -190,12 +196,62 @@ impl OverAggregate {
         Ok(())
     }
 
-    /// Returns the rows at which new segments begin, if a segment has grown too long.
-    fn cuts(&self, segment: &Computed) -> Vec<usize> {
-        let order = |row: usize| self.groups.order_of(segment.places[row]);
-        let last = segment.places.len().saturating_sub(SEGMENT_ROWS);
-        let after =
-            |cut: &usize| (cut + SEGMENT_ROWS..last).find(|row| order(row - 1) != order(*row));
-        std::iter::successors(Some(0), after).skip(1).collect()
+    /// Returns the rows of a segment, and the start of the next. One that has grown too long ends early.
+    fn segment(
+        &self,
+        id: u32,
+        start: &[u8],
+        segments: &Segments,
+    ) -> (Vec<RankedRow>, Option<Start>) {
+        let later = (Bound::Excluded(start), Bound::Unbounded);
+        let end = segments.range::<[u8], _>(later).next().map(|(end, _)| end);
+        let order = |row: &RankedRow| self.groups.order_of(row.place);
+        let mut rows: Vec<RankedRow> = Vec::new();
+        let mut cut = None;
+        for row in self
+            .groups
+            .rows_from(id, start)
+            .take_while(|row| end.is_none_or(|end| order(row) < &**end))
+        {
+            if let Some(cut) = cut.filter(|cut| rows.len() >= cut + SEGMENT_ROWS) {
+                let end = order(&rows[cut]).into();
+                rows.truncate(cut);
+                return (rows, Some(end));
+            }
+            if cut.is_none()
+                && rows.len() >= SEGMENT_ROWS
+                && order(&rows[rows.len() - 1]) != order(row)
+            {
+                cut = Some(rows.len());
+            }
+            rows.push(*row);
+        }
+        (rows, end.cloned())
+    }
+
+    /// Computes the results of a segment, and turns its carry into that of the next.
+    fn continued(
+        &self,
+        cumulative: &Cumulative,
+        id: u32,
+        places: &[ArenaRef],
+        carry: &mut Carry,
+    ) -> Result<Computed> {
+        carry.resize(cumulative.calls.len(), Vec::new());
+        let order = |place: &ArenaRef| self.groups.order_of(*place);
+        let is_last_peer = |row: usize| places.get(row + 1).map(order) != Some(order(&places[row]));
+        self.compute_with(id, places.to_vec(), |index, rows| {
+            let (call, state) = (&self.spec.calls[index], &mut carry[index]);
+            let results = match &cumulative.calls[index] {
+                Continuation::Number => continue_rank(&self.evaluate(index, rows)?, false, state),
+                Continuation::Rank => continue_rank(&self.evaluate(index, rows)?, true, state),
+                Continuation::Aggregate(aggregate) => {
+                    let is_last =
+                        |row| call.frame.units == WindowFrameUnits::Rows || is_last_peer(row);
+                    continue_aggregate(aggregate, call, rows, is_last, state)
+                }
+            };
+            cast_to_field(results.map_err(|error| failed_call(call, error))?, &call.output)
+        })
     }
 }

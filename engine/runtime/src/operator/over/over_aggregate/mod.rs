@@ -10,6 +10,7 @@ use arrow::array::{Array, ArrayRef, Int8Array, RecordBatch};
 use arrow::compute::{SortOptions, interleave};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, Rows, SortField};
+use datafusion::error::DataFusionError;
 use datafusion::physical_expr::PhysicalSortExpr;
 use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::window::WindowExpr;
@@ -24,7 +25,7 @@ use rainstorm_core::wording::aggregate_sql;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::FramedCall;
 
-use self::affected_rows::{Change, affected_rows, reach};
+use self::affected_rows::{Change, Reach, affected_rows};
 use self::cumulative::Cumulative;
 use crate::operator::failures::{OnFailure, can_fail};
 use crate::operator::{Operator, OperatorContext, Output};
@@ -47,8 +48,7 @@ pub(crate) struct OverAggregate {
     groups: OrderedGroups,
     /// Makes results comparable.
     converter: RowConverter,
-    /// The maximum [reach] of the calls.
-    reach: Option<usize>,
+    reach: Option<Reach>,
     cumulative: Option<Cumulative>,
     /// The groups that have changed since the last flush, with their changes unless the mode is
     /// [`Emit::Final`].
@@ -91,7 +91,8 @@ impl OverAggregate {
     ) -> Result<Self> {
         let input = &node.inputs[0];
         let emits = spec.emit != Emit::Final;
-        let cumulative = Cumulative::new(spec).filter(|_| emits && context.state_ttl.is_none());
+        let cumulative =
+            Cumulative::new(spec, input).filter(|_| emits && context.state_ttl.is_none());
         let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers: cumulative.is_some() };
         let sorts = spec.order_by.iter().map(|key| PhysicalSortExpr {
             expr: Arc::new(Column::new(input.field(key.column).name(), key.column)),
@@ -116,7 +117,10 @@ impl OverAggregate {
             })?,
             spec: spec.clone(),
             output: node.output.clone(),
-            reach: spec.calls.iter().try_fold(0, |most, call| Some(reach(call)?.max(most))),
+            reach: spec
+                .calls
+                .iter()
+                .try_fold(Reach::default(), |most, call| Some(most.with(Reach::of(call)?))),
             cumulative,
             dirty: Vec::new(),
             dirty_index: Pages::default(),
@@ -135,29 +139,34 @@ impl OverAggregate {
         })
     }
 
-    /// Computes the results that some rows would have alone, and lets `complete` adjust them.
-    fn compute(
+    /// Computes the results that some rows would have alone.
+    fn compute(&self, id: u32, places: Vec<ArenaRef>) -> Result<Computed> {
+        self.compute_with(id, places, |call, rows| self.evaluate(call, rows))
+    }
+
+    /// Evaluates the call with this index.
+    fn evaluate(&self, index: usize, rows: &RecordBatch) -> Result<ArrayRef> {
+        let call = &self.spec.calls[index];
+        let mut args = call.args.iter().chain(&call.filter);
+        let charged = args.try_for_each(|arg| charge_literals(arg, rows.num_rows()));
+        let result = charged.and_then(|()| self.calls[index].evaluate(rows));
+        cast_to_field(result.map_err(|error| failed_call(call, error))?, &call.output)
+    }
+
+    /// `evaluate` returns the results of the call with an index.
+    fn compute_with(
         &self,
         id: u32,
         places: Vec<ArenaRef>,
-        complete: impl FnOnce(&mut [ArrayRef]) -> Result<()>,
+        mut evaluate: impl FnMut(usize, &RecordBatch) -> Result<ArrayRef>,
     ) -> Result<Computed> {
         if places.is_empty() {
             let comparable = self.converter.empty_rows(0, 0);
             return Ok(Computed { places, results: Vec::new(), comparable });
         }
         let rows = self.groups.decode(&vec![id; places.len()], &places)?;
-        let results = self.calls.iter().zip(&self.spec.calls).map(|(expr, call)| {
-            let mut args = call.args.iter().chain(&call.filter);
-            let charged = args.try_for_each(|arg| charge_literals(arg, rows.num_rows()));
-            let result = charged.and_then(|()| expr.evaluate(&rows));
-            let name = || aggregate_sql(call.function.name(), &call.args);
-            let result =
-                result.map_err(|error| Error::compute(format!("compute {}", name()), error));
-            cast_to_field(result?, &call.output)
-        });
-        let mut results = results.collect::<Result<Vec<_>>>()?;
-        complete(&mut results)?;
+        let results = (0..self.calls.len()).map(|call| evaluate(call, &rows));
+        let results = results.collect::<Result<Vec<_>>>()?;
         // Rows that share one string each get a copy of it.
         Tally::default().add(results.iter().map(|column| array_bytes(column)).sum())?;
         let comparable = self
@@ -178,9 +187,10 @@ impl OverAggregate {
     }
 
     /// Returns the rows of a dirty group to compute, before and after its changes.
-    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<ArenaRef>; 2] {
+    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> Result<[Vec<ArenaRef>; 2]> {
         if self.spec.emit != Emit::Final {
-            return affected_rows(&self.groups, id, &mut changes, self.reach);
+            let sort_column = self.spec.order_by.first().map_or(0, |key| key.column);
+            return affected_rows(&self.groups, id, &mut changes, self.reach, sort_column);
         }
         let mut places = Vec::new();
         self.groups.group(id).visit(|row| {
@@ -188,7 +198,7 @@ impl OverAggregate {
             places.extend(std::iter::repeat_n(row.place, copies));
             true
         });
-        [Vec::new(), places]
+        Ok([Vec::new(), places])
     }
 
     /// Appends the changes of a dirty group's results to `output`.
@@ -199,8 +209,7 @@ impl OverAggregate {
             self.cumulative = Some(cumulative);
             return outcome;
         }
-        let [before, after] =
-            self.rows_to_compute(id, changes).map(|rows| self.compute(id, rows, |_| Ok(())));
+        let [before, after] = self.rows_to_compute(id, changes)?.map(|rows| self.compute(id, rows));
         self.compare(id, before?, after?, output);
         Ok(())
     }
@@ -269,6 +278,10 @@ impl OverAggregate {
         }
         Ok(())
     }
+}
+
+fn failed_call(call: &OverCall, error: DataFusionError) -> Error {
+    Error::compute(format!("compute {}", aggregate_sql(call.function.name(), &call.args)), error)
 }
 
 fn prepared(

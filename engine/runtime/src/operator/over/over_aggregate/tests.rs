@@ -1,5 +1,6 @@
 //! Tests of `OverAggregate`.
 
+use arrow::datatypes::{DataType, Field};
 use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
@@ -10,9 +11,11 @@ use datafusion::functions_window::row_number::row_number_udwf;
 use datafusion::logical_expr::{
     WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
 };
+use datafusion::physical_expr::expressions::CastExpr;
 use proptest::prelude::*;
 use rainstorm_core::graph::{OperatorSpec, SortKey};
 use rainstorm_core::work;
+use rainstorm_functions::exact::exact_variant;
 
 use super::*;
 use crate::operator::testing::{Harness, oracle, run_in_pieces, schema, table};
@@ -190,6 +193,59 @@ fn a_new_last_row_and_a_small_move_in_a_ranking_compute_one_segment() {
             test.flush();
         });
     }
+}
+
+/// The sum and the exact average of the rows whose `v` is between 3 below and 1 above.
+fn by_range() -> Harness {
+    let [start, end] = [3, 1].map(|offset| ScalarValue::Int64(Some(offset)));
+    let frame = WindowFrame::new_bounds(
+        WindowFrameUnits::Range,
+        WindowFrameBound::Preceding(start),
+        WindowFrameBound::Following(end),
+    );
+    let sum = OverCall { frame, ..call(sum_udaf().into(), "s:int") };
+    let average = OverCall {
+        function: exact_variant("avg").unwrap().into(),
+        args: vec![Arc::new(CastExpr::new(Arc::clone(&sum.args[0]), DataType::Float64, None))],
+        output: Arc::new(Field::new("a", DataType::Float64, true)),
+        ..sum.clone()
+    };
+    let order_by = vec![SortKey { column: 1, descending: false, nulls_first: false }];
+    let spec = OverAggregateSpec {
+        keys: vec![0],
+        order_by,
+        calls: vec![sum, average],
+        input: RETRACT,
+        emit: Emit::Changes,
+    };
+    Harness::new(OperatorSpec::OverAggregate(spec), &[INPUT], &format!("{INPUT} s:int a:float"))
+}
+
+#[test]
+fn a_change_computes_only_its_range_and_gives_the_results_of_the_whole() {
+    work::assert_near_linear(400, |count| {
+        let mut test = by_range();
+        for nth in 0..count {
+            test.rows(&format!("+ a {} 1", nth * 7919 % count));
+            test.flush();
+        }
+    });
+    // Rows have peers and copies, and some have no sort key.
+    let line = |sign: char, nth: usize| {
+        let order = Some(nth * 7919 % 211).filter(|order| *order > 3);
+        format!("{sign} a {} {}", cell(order), nth % 3)
+    };
+    let leaves = |nth: &usize| nth.is_multiple_of(13);
+    let mut lines: Vec<String> = (0..1200).map(|nth| line('+', nth)).collect();
+    lines.extend((0..1200).filter(leaves).map(|nth| line('-', nth)));
+    let stays: Vec<String> =
+        (0..1200).filter(|nth| !leaves(nth)).map(|nth| line('+', nth)).collect();
+    let sql = "SELECT *, sum(f) OVER w, avg(f) OVER w FROM input
+        WINDOW w AS (ORDER BY v RANGE BETWEEN 3 PRECEDING AND 1 FOLLOWING)";
+    let mut expected = oracle(&table(INPUT, &stays.join("\n")), sql);
+    expected.sort();
+    let pieces = [vec![(1100, 1)], [(1, 0), (3, 0), (2, 0)].repeat(40)].concat();
+    assert_eq!(run_in_pieces(by_range(), &lines, &pieces), expected);
 }
 
 fn cell<T: ToString>(value: Option<T>) -> String {

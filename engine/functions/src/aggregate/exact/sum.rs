@@ -12,7 +12,7 @@ const LEAST_EXPONENT: i32 = -1074;
 
 /// A sum of finite floats, or of their squares.
 #[derive(Debug, Default)]
-pub(super) struct ExactSum {
+pub struct ExactSum {
     /// The position of the first digit; position 0 is the units digit.
     first: i32,
     /// Each digit has room for 2⁶³ additions, so carries are never propagated.
@@ -61,7 +61,8 @@ impl ExactSum {
     }
 
     /// Returns whether the sum is exactly zero.
-    pub(super) fn is_zero(&self) -> bool {
+    #[must_use]
+    pub fn is_zero(&self) -> bool {
         self.digits.iter().all(|digit| *digit == 0)
     }
 
@@ -80,13 +81,15 @@ impl ExactSum {
     }
 
     /// Returns its checkpoint encoding.
-    pub(super) fn to_bytes(&self) -> Vec<u8> {
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
         let digits = self.digits.iter().flat_map(|digit| digit.to_le_bytes());
         self.first.to_le_bytes().into_iter().chain(digits).collect()
     }
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` for malformed bytes.
-    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (first, digits) = bytes.split_first_chunk()?;
         let (digits, []) = digits.as_chunks() else { return None };
         let digits = digits.iter().copied().map(i128::from_le_bytes).collect();
@@ -95,7 +98,8 @@ impl ExactSum {
 }
 
 /// Returns the checkpointed form of the sum of one finite value.
-pub(crate) fn exact_sum_bytes(value: f64) -> Vec<u8> {
+#[must_use]
+pub fn exact_sum_bytes(value: f64) -> Vec<u8> {
     let mut sum = ExactSum::default();
     sum.add(value, 1);
     sum.to_bytes()
