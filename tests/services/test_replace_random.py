@@ -161,7 +161,11 @@ class Pipeline(Graph):
                 print(plan)
                 self.outcomes["read again" if "read again" in plan else "kept"] += 1
             tasks = self.random.randint(1, 3)
-            session.insist(f"SET 'parallelism.default' = '{tasks}'; {statement}")
+            divides = pick(["auto", "always"])
+            session.insist(
+                f"SET 'parallelism.default' = '{tasks}';"
+                f" SET 'table.optimizer.divide-groups' = '{divides}'; {statement}"
+            )
         except psycopg.errors.DependentObjectsStillExist as error:
             print(error)
             self.outcomes["refused"] += 1

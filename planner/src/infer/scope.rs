@@ -9,6 +9,8 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
 use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection};
@@ -35,6 +37,16 @@ pub(crate) const EXTREME_FILTERS: [&str; 2] = ["joins with the extremes of windo
 
 /// The same for the choice that ranks the rows of a view in buckets first.
 pub(crate) const RANKED_BUCKETS: [&str; 2] = ["rankings without a key", "in buckets"];
+
+/// Some of the rows of a table.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct TableSample {
+    /// Runs of consecutive rows.
+    pub blocks: Vec<RecordBatch>,
+    /// The number of all its rows.
+    pub rows: u64,
+}
 
 /// Infers tables from their files for the planner.
 pub trait Inference {
@@ -99,6 +111,12 @@ pub trait Inference {
         None
     }
 
+    /// Samples some columns of a managed relation. It may block.
+    #[doc(hidden)]
+    fn sample(&self, _table: &TableDefinition, _columns: &SchemaRef) -> Option<Arc<TableSample>> {
+        None
+    }
+
     /// Describes what the job of a new view would store, if its inputs can be sampled. It may block.
     ///
     /// # Errors
@@ -126,6 +144,8 @@ struct State {
     written: BTreeMap<String, TableDefinition>,
     /// The tables of external catalogs that have been used since [`take_external`].
     external: ExternalTables,
+    /// The choices that samples have caused since the last [`estimate`], with their reasons.
+    reasons: BTreeMap<String, String>,
 }
 
 thread_local! {
@@ -143,8 +163,8 @@ pub struct InferenceScope {
 impl InferenceScope {
     /// Sets the inference of this thread.
     pub fn enter(inference: impl Inference + 'static) -> Self {
-        let (files, written, external) = Default::default();
-        let state = State { inference: Rc::new(inference), files, written, external };
+        let (files, written, external, reasons) = Default::default();
+        let state = State { inference: Rc::new(inference), files, written, external, reasons };
         Self { outer: STATE.replace(Some(state)), on_thread: PhantomData }
     }
 }
@@ -227,10 +247,25 @@ pub(super) fn contents(options: &BTreeMap<String, String>) -> Option<Contents> {
     with_state(|state| Some(Rc::clone(&state.inference)))?.contents(options)
 }
 
-/// See [`Inference::estimate`]. The error has no position.
+/// See [`Inference::sample`].
+pub(crate) fn sample(table: &TableDefinition, columns: &SchemaRef) -> Option<Arc<TableSample>> {
+    with_state(|state| Some(Rc::clone(&state.inference)))?.sample(table, columns)
+}
+
+/// See [`Inference::estimate`]. The choices that samples have caused follow. The error has no position.
 pub(crate) fn estimate(view: &JobGraph) -> Result<Option<String>, SqlError> {
     let inference = with_state(|state| Some(Rc::clone(&state.inference)));
-    inference.map_or(Ok(None), |inference| answer(inference.estimate(view)))
+    let estimate = inference.map_or(Ok(None), |inference| answer(inference.estimate(view)))?;
+    let reasons = with_state(|state| Some(std::mem::take(&mut state.reasons))).unwrap_or_default();
+    let lines = reasons.iter().map(|(subject, reason)| format!("{subject}: {reason}"));
+    Ok(estimate.map(|text| [text].into_iter().chain(lines).collect::<Vec<_>>().join("\n")))
+}
+
+/// Makes a [choice](Inference::choose) between yes and no. Its stored value is the reason for a yes.
+pub(crate) fn choose_by_samples(subject: &str, reason: &dyn Fn() -> Option<String>) -> bool {
+    let Some(reason) = choose(subject, reason) else { return false };
+    with_state(|state| state.reasons.insert(subject.to_owned(), reason));
+    true
 }
 
 /// See [`Inference::choose`].

@@ -87,6 +87,8 @@ pub(crate) struct Lowering<'a> {
     restarts: bool,
     /// Whether an aggregation without keys has a result before its first input row.
     emits_empty_aggregates: bool,
+    /// Whether groups are divided even if no sample shows a large one.
+    divides_all_groups: bool,
     /// The position for errors that have none.
     span: Span,
     warnings: Vec<String>,
@@ -139,6 +141,7 @@ impl<'a> Lowering<'a> {
             bounded: true,
             restarts: false,
             emits_empty_aggregates: false,
+            divides_all_groups: session.divides_all_groups(),
             span: Span::empty(),
             warnings: Vec::new(),
         })

@@ -14,6 +14,7 @@ pub(crate) mod nested_fields;
 mod overrides;
 mod patterns;
 pub(crate) mod recursion;
+pub(crate) mod samples;
 mod simplify;
 mod temporal;
 mod top_n;

@@ -331,6 +331,11 @@ impl Settings {
             && self.job_settings().state_ttl.is_none()
     }
 
+    /// Returns whether `table.optimizer.divide-groups` is `always`.
+    pub(crate) fn divides_all_groups(&self) -> bool {
+        self.value(keys::DIVIDE_GROUPS).eq_ignore_ascii_case("always")
+    }
+
     /// Returns `table.optimizer.join-reorder-enabled`.
     pub(crate) fn reorders_joins(&self) -> bool {
         self.value(keys::REORDER_JOINS).eq_ignore_ascii_case("true")

@@ -1,10 +1,12 @@
 //! Tells the planner what only stored data knows: the columns and the sizes of tables, and the choices
 //! of a restored job. It records the answers.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arrow::datatypes::SchemaRef;
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::block_on;
 use rainstorm_base::time::{Clock as _, SystemClock};
@@ -22,7 +24,7 @@ use rainstorm_filesystem::feed::is_written_by_jobs;
 use rainstorm_filesystem::infer::{InferredTable, InferredTables, contents, infer};
 use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
-use rainstorm_planner::infer::{Inference, InferenceScope};
+use rainstorm_planner::infer::{Inference, InferenceScope, TableSample};
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -84,7 +86,12 @@ impl FileInference {
 
     /// Sets it for the planner on this thread, which must not be a thread of `runtime`.
     pub fn enter(self, runtime: Handle, cancelled: CancellationToken) -> InferenceScope {
-        InferenceScope::enter(Blocking { inference: self, runtime, cancelled })
+        InferenceScope::enter(Blocking {
+            inference: self,
+            runtime,
+            cancelled,
+            samples: RefCell::default(),
+        })
     }
 }
 
@@ -93,6 +100,8 @@ struct Blocking {
     inference: FileInference,
     runtime: Handle,
     cancelled: CancellationToken,
+    /// The samples that have been taken, by their tables and columns.
+    samples: RefCell<HashMap<(String, SchemaRef), Arc<TableSample>>>,
 }
 
 /// Creates the database of a shared source.
@@ -209,6 +218,25 @@ impl Inference for Blocking {
         let rows = self.cancelled.run_until_cancelled(rows_of(&self.inference.storage, table));
         // The scan reports any error, and an earlier statement may still create the files.
         block_on(&self.runtime, rows)?.ok()?
+    }
+
+    fn sample(&self, table: &TableDefinition, columns: &SchemaRef) -> Option<Arc<TableSample>> {
+        let relation = table.managed()?;
+        let key = (relation.url().to_owned(), Arc::clone(columns));
+        if let Some(known) = self.samples.borrow().get(&key) {
+            return Some(Arc::clone(known));
+        }
+        let storage = self.inference.storage.clone();
+        let timeline = storage.extension::<Arc<Opener>>()?.if_open()?;
+        let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
+        // The scan reports any error.
+        let sample = self.cancelled.run_until_cancelled(Box::pin(async {
+            newest(&timeline, relation).await.ok()??.sample(columns, &context).await.ok()
+        }));
+        let (blocks, rows) = block_on(&self.runtime, sample)??;
+        let sample = Arc::new(TableSample { blocks, rows });
+        self.samples.borrow_mut().insert(key, Arc::clone(&sample));
+        Some(sample)
     }
 
     fn estimate(&self, view: &JobGraph) -> Result<Option<String>> {

@@ -10,6 +10,7 @@ mod foreign_commits;
 mod purge;
 mod queries;
 mod replace;
+mod samples;
 mod sinks;
 mod statements;
 mod subscribe;

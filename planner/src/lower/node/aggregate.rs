@@ -82,7 +82,7 @@ impl Lowering<'_> {
             Some(window) => {
                 self.window_aggregate(aggregate, &window, prepared, below.properties.changes)
             }
-            None => self.group_aggregate(prepared, node, below),
+            None => self.group_aggregate(aggregate, prepared, node, below),
         }
     }
 
@@ -254,11 +254,12 @@ impl Lowering<'_> {
 
     fn group_aggregate(
         &mut self,
+        aggregate: &Aggregate,
         prepared: Prepared,
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let Prepared { input, keys, mut calls, .. } = prepared;
+        let Prepared { mut input, mut keys, mut calls, .. } = prepared;
         let weights = take_weights(&mut calls);
         let columns = keys.len() + calls.len();
         let emit = match emission(keys.len(), calls.len(), &below.properties, self.results) {
@@ -280,6 +281,24 @@ impl Lowering<'_> {
             let by = with_sql_types(&names.join(", "));
             self.warn_of_growth(&format!("GroupAggregate by {by} keeps every key"), EXPIRED_KEYS);
         }
+        // A row that expires or is skipped would do so in only one branch.
+        let may_divide = self.is_view
+            && self.version >= SemanticsVersion::V5
+            && emit != Emit::Final
+            && ttl.or(self.settings.state_ttl).is_none()
+            && self.errors.is_none();
+        let division = |call| may_divide.then(|| self.division(call, aggregate, below))?;
+        let divisions: Vec<_> = aggregate.aggr_expr.iter().map(division).collect();
+        if divisions.iter().any(Option::is_some) {
+            input = self.divide_groups(
+                &input,
+                &keys,
+                &mut calls,
+                &divisions,
+                below.properties.changes,
+            )?;
+            keys = (0..keys.len()).collect();
+        }
         let spec = OperatorSpec::GroupAggregate(GroupAggregateSpec {
             keys: keys.clone(),
             aggregates: calls.clone(),
@@ -297,7 +316,7 @@ impl Lowering<'_> {
     }
 
     /// Builds an operator with keyed state. Its output columns are the keys, and then `results`.
-    fn keyed(
+    pub(super) fn keyed(
         &self,
         input: &Relation,
         spec: OperatorSpec,

@@ -6,6 +6,7 @@ mod extreme_filter;
 mod join;
 pub(super) mod join_names;
 pub(super) mod keyed;
+mod large_groups;
 mod lookup_join;
 pub(super) mod materialize;
 mod net_changes;

@@ -1,7 +1,7 @@
 //! Lowers Top-N.
 //!
-//! A ranking of updating rows stores all of them, and only state with keys can spill. So a view ranks rows
-//! without a key twice: first within buckets of their hashes, and then the first rows of all buckets.
+//! A ranking of updating rows stores all of them, and state spills only by whole keys. So a view ranks the rows
+//! of a large group twice: first within buckets of their hashes, and then the first rows of all buckets.
 
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use super::keyed::Ordered;
 use crate::infer::{RANKED_BUCKETS, choose};
 use crate::lower::relation::{Relation, field_of};
 use crate::lower::{EXPIRED_KEYS, Lowering};
+use crate::rewrite::samples::names;
 use crate::stream::{Derived, State, TopN, is_arrival, unaliased};
 
 /// About how many rows the first ranking passes on, at most.
@@ -78,16 +79,25 @@ impl Lowering<'_> {
         let key = key.unwrap_or_else(|| (0..schema.fields().len()).collect());
         let is_useful = self.is_view
             && self.version >= SemanticsVersion::V5
-            && top.keys.is_empty()
             && known.changes == ChangelogMode::Retract
             && !known.bounded
             && !key.is_empty()
             && count >= BUCKETS_MIN;
         // A TTL would expire buckets, and each ranking would see another order of arrival.
         let is_same = self.settings.state_ttl.or(self.longer_ttl).is_none()
+            && top.window(known).is_none()
             && !top.order_by.iter().any(|sort| is_arrival(&sort.expr, schema, known));
-        let [subject, value] = RANKED_BUCKETS;
-        (is_useful && is_same).then(|| choose(subject, &|| Some(value.to_owned())))??;
+        let is_chosen = || {
+            if top.keys.is_empty() {
+                let [subject, value] = RANKED_BUCKETS;
+                return choose(subject, &|| Some(value.to_owned())).is_some();
+            }
+            let subject = format!("the ranking by {}", names(&top.keys));
+            self.divides(&subject, below, &top.keys, None)
+        };
+        if !(is_useful && is_same && is_chosen()) {
+            return None;
+        }
         let columns = key.into_iter().map(|column| Expr::from(schema.qualified_field(column)));
         Some(bucket_of(count as u16, columns))
     }
@@ -99,7 +109,8 @@ impl Lowering<'_> {
         below: &Derived<'_>,
         bucket: Expr,
     ) -> Result<Ordered> {
-        let Ordered { input, keys, order_by } = self.ordered(below, &[bucket], &top.order_by)?;
+        let keys = [&top.keys[..], &[bucket]].concat();
+        let Ordered { input, mut keys, order_by } = self.ordered(below, &keys, &top.order_by)?;
         let spec = TopNSpec {
             keys: keys.clone(),
             order_by: order_by.clone(),
@@ -115,7 +126,8 @@ impl Lowering<'_> {
         };
         let spec = OperatorSpec::TopN(spec);
         let input = self.append_by_keys(input, &keys, spec, &[], ChangelogMode::Retract)?;
-        Ok(Ordered { input, keys: Vec::new(), order_by })
+        keys.pop();
+        Ok(Ordered { input, keys, order_by })
     }
 
     /// Builds the column for a partition key or sort key.

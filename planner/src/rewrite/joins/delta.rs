@@ -20,7 +20,7 @@ use rainstorm_core::connector::ORDER_COLUMNS;
 use rainstorm_core::connector::timeline::{DeltaInput, Following, Reads};
 use rainstorm_core::traverse::Traverse as _;
 
-use super::has_ttl_hint;
+use super::{has_ttl_hint, stored};
 use crate::infer::{DELTA_JOINS, choose};
 use crate::inspect::can_fail;
 use crate::stream::{
@@ -58,7 +58,10 @@ pub(crate) fn is_delta_join(plan: &LogicalPlan) -> bool {
 /// `count` is the number of delta joins so far.
 fn marked(node: &Derived<'_>, count: &mut usize) -> Result<Transformed<LogicalPlan>> {
     let plan = node.plan.clone();
-    if matches!(plan, LogicalPlan::Join(_)) && needs_no_state(node) {
+    if let LogicalPlan::Join(join) = node.plan
+        && needs_no_state(node)
+        && !stored::is_chosen(join, node)
+    {
         let mark = DeltaInput { join: std::mem::replace(count, *count + 1) };
         return plan.rewrite_up(|plan| Ok(with_mark(plan, mark)));
     }

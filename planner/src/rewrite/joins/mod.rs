@@ -3,7 +3,7 @@
 //! - `graph` takes a tree of joins apart, and builds it in another order.
 //! - `sizes` estimates the inputs, and `order` chooses the order.
 //! - `narrowing` keeps the columns and changes that nothing needs out of joins.
-//! - `delta` lets the joins of a view look up shared indexes.
+//! - `delta` lets the joins of a view look up shared indexes, and `stored` finds those that should not.
 //!
 //! These rewrites change the state of a job, and depend on the sizes of tables. So each is a
 //! [choice](crate::infer::choose) that the job stores. A restored job makes only the stored ones.
@@ -12,7 +12,8 @@ mod delta;
 mod graph;
 mod narrowing;
 mod order;
-mod sizes;
+pub(super) mod sizes;
+mod stored;
 
 use std::ops::ControlFlow;
 

@@ -18,16 +18,25 @@ pub(super) const ROWS_PER_VALUE: f64 = 10.0;
 
 /// The estimated size of a result.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Size {
+pub(in crate::rewrite) struct Size {
     /// The rows that it would have without filters.
-    pub(super) unfiltered: f64,
+    pub(in crate::rewrite) unfiltered: f64,
     /// The fraction of those that it has.
     pub(super) fraction: f64,
 }
 
 impl Size {
-    pub(super) fn of(node: &Derived<'_>) -> Self {
-        let inputs: Vec<Self> = node.inputs.iter().map(Self::of).collect();
+    pub(in crate::rewrite) fn of(node: &Derived<'_>) -> Self {
+        Self::with_filters(node, &|predicate, _| selectivity(predicate))
+    }
+
+    /// `kept` returns the fraction of a node's rows for which a predicate holds.
+    pub(in crate::rewrite) fn with_filters(
+        node: &Derived<'_>,
+        kept: &dyn Fn(&Expr, &Derived<'_>) -> f64,
+    ) -> Self {
+        let inputs: Vec<Self> =
+            node.inputs.iter().map(|input| Self::with_filters(input, kept)).collect();
         match (node.plan, inputs.as_slice()) {
             _ if node.properties.upsert_keys.iter().any(Vec::is_empty) => Self::all(1.0),
             (LogicalPlan::TableScan(scan), _) => {
@@ -39,7 +48,9 @@ impl Size {
             (LogicalPlan::Filter(filter), [input]) if finds_one(filter, &node.inputs[0]) => {
                 Self { fraction: input.fraction.min(1.0 / input.unfiltered), ..*input }
             }
-            (LogicalPlan::Filter(filter), [input]) => input.times(selectivity(&filter.predicate)),
+            (LogicalPlan::Filter(filter), [input]) => {
+                input.times(kept(&filter.predicate, &node.inputs[0]))
+            }
             (LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_), [input]) => {
                 Self { unfiltered: (input.unfiltered / ROWS_PER_VALUE).max(1.0), ..*input }
             }
@@ -62,7 +73,7 @@ impl Size {
         Self { fraction: self.fraction * fraction, ..self }
     }
 
-    pub(super) fn rows(self) -> f64 {
+    pub(in crate::rewrite) fn rows(self) -> f64 {
         self.unfiltered * self.fraction
     }
 

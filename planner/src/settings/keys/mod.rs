@@ -77,6 +77,7 @@ pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const DELTA_JOINS: &str = "table.optimizer.delta-join.strategy";
+pub(super) const DIVIDE_GROUPS: &str = "table.optimizer.divide-groups";
 pub(super) const REORDER_JOINS: &str = "table.optimizer.join-reorder-enabled";
 pub(super) const VIEW_BARRIERS: &str = "table.optimizer.view-barriers";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
@@ -449,6 +450,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "auto",
         kind: Kind::OneOf(&["auto", "none"]),
         description: "whether the joins of a new view look up shared indexes instead of storing rows",
+    },
+    Key {
+        name: DIVIDE_GROUPS,
+        default: "auto",
+        kind: Kind::OneOf(&["auto", "always"]),
+        description: "whether a new view divides groups so that they can spill; auto: if one is large",
     },
     Key {
         name: REORDER_JOINS,

@@ -164,6 +164,8 @@ async fn create_view(client: &mut Client) {
         query.sql()
     );
     world.model().first_queries.insert(view.clone(), query);
+    let divides = world.pick(&["auto", "always"]).expect("a value");
+    client.insist(&format!("SET 'table.optimizer.divide-groups' = '{divides}'")).await;
     if attempt(client, &sql).await {
         client.insist(&format!("ALTER MATERIALIZED VIEW {view} {HISTORY}")).await;
         world.model().views.push(view);

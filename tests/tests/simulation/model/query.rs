@@ -19,10 +19,12 @@ pub(crate) enum Shape {
     AntiJoin,
     OuterSelfJoin,
     TopTwo,
+    DistinctCount,
+    RangeSum,
 }
 
 impl Shape {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Filter,
         Self::Sum,
         Self::Max,
@@ -35,6 +37,8 @@ impl Shape {
         Self::AntiJoin,
         Self::OuterSelfJoin,
         Self::TopTwo,
+        Self::DistinctCount,
+        Self::RangeSum,
     ];
 }
 
@@ -83,6 +87,12 @@ impl Query {
                 "SELECT k, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) \
                  AS place FROM {x}) ranked WHERE place <= 2"
             ),
+            Shape::DistinctCount => {
+                format!("SELECT k, COUNT(DISTINCT v) + SUM(v) AS v FROM {x} GROUP BY k")
+            }
+            Shape::RangeSum => {
+                format!("SELECT k, SUM(v) OVER (ORDER BY k RANGE 1 PRECEDING) AS v FROM {x}")
+            }
         };
         format!("SELECT k, v + {added} AS v FROM ({inner}) result")
     }
@@ -131,6 +141,18 @@ impl Query {
                 pairs.sort_unstable();
                 let groups = pairs.chunk_by(|one, other| one.0 == other.0);
                 groups.flat_map(|group| group.iter().rev().take(2)).copied().collect()
+            }
+            Shape::DistinctCount => {
+                let pairs: Vec<_> = left.collect();
+                let distinct: BTreeSet<_> = pairs.iter().copied().collect();
+                let ones = distinct.into_iter().map(|(k, _)| (k, 1));
+                reduce(ones.chain(pairs), i64::wrapping_add).into_iter().collect()
+            }
+            Shape::RangeSum => {
+                let pairs: Vec<_> = left.collect();
+                let frame =
+                    |k: i64| pairs.iter().filter(move |other| (k - 1..=k).contains(&other.0));
+                pairs.iter().map(|(k, _)| (*k, frame(*k).map(|(_, v)| v).sum())).collect()
             }
         };
         pairs.into_iter().map(|(k, v)| Row { id: 0, k, v: v + self.added }).collect()
