@@ -152,7 +152,7 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
             Expr::ScalarFunction(call)
                 if call.func.signature().volatility == Volatility::Volatile =>
             {
-                let name = call.func.name().to_uppercase();
+                let name = rainstorm_functions::sql_name(call.func.name()).to_uppercase();
                 let message =
                     format!("{name}() over an updating query is not supported in this position");
                 let help = "a retraction would get a different value than its row; compute \

@@ -26,6 +26,7 @@ const MONOTONIC: &[&str] = &[
     "greatest",
     "least",
     "to_unixtime",
+    "postgres_rounded",
     "postgres_difference",
     "postgres_local_difference",
     INTERVAL_LENGTH,
@@ -145,7 +146,8 @@ fn is_monotonic(expr: &Expr, schema: &DFSchema) -> bool {
         }
         Expr::BinaryExpr(binary) => {
             let is_fit = matches!(binary.op, Plus | Minus | Multiply)
-                || binary.op == Divide && !reads_time(&binary.right);
+                || matches!(binary.op, Divide | Operator::BitwiseShiftLeft)
+                    && !reads_time(&binary.right);
             is_fit && one_is_monotonic([&*binary.left, &*binary.right], schema)
         }
         Expr::ScalarFunction(call) => {

@@ -13,6 +13,7 @@
 
 mod calendars;
 mod comparisons;
+mod equalities;
 mod frozen;
 mod inlining;
 
@@ -55,7 +56,10 @@ pub(super) fn make_continuous(plan: LogicalPlan, context: QueryContext<'_>) -> R
         return Ok(plan);
     }
     let has_marks = context.semantics().version >= SemanticsVersion::V5;
-    let plan = with_calendars(plan, context)?;
+    let mut plan = with_calendars(plan, context)?;
+    if has_marks {
+        plan = plan.rewrite_up(equalities::with_explicit_equalities)?.data;
+    }
     let continuous = |plan: LogicalPlan| plan.rewrite_up(|node| follow_clock(node, has_marks));
     let rewritten = plan.rewrite_up(|node| {
         let inlined = has_marks.then(|| inline_current_time(node.clone()).ok()).flatten();
