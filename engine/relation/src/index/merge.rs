@@ -28,7 +28,7 @@ const STEP_RANGES: usize = 1024;
 /// A step ends early once it holds this many bytes of stored blocks, and fails at four times as many.
 const STEP_BYTES: usize = 8 << 20;
 /// The blocks of an index are expected to stay cached if they fit into the cache divided by this.
-const CACHED_DIVISOR: usize = 4;
+const CACHED_DIVISOR: usize = 2;
 
 /// The runs of one index in one snapshot.
 #[derive(Debug)]

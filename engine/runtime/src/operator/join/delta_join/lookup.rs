@@ -32,10 +32,11 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// Returns growing samples, and at last none.
-    pub(super) fn rounds() -> impl Iterator<Item = Option<Arc<Self>>> {
+    /// Returns growing samples, of which one has more than the `needed` rows, and at last none.
+    pub(super) fn rounds(needed: usize) -> impl Iterator<Item = Option<Arc<Self>>> {
         let sample = |rows_per_key| Some(Arc::new(Self { rows_per_key, is_cut: false.into() }));
-        SAMPLE_ROWS.map(sample).into_iter().chain([None])
+        let further = Some(2 * needed).filter(|rows| *rows > SAMPLE_ROWS[1]);
+        SAMPLE_ROWS.into_iter().chain(further).map(sample).chain([None])
     }
 
     /// Records that rows may have been left out.

@@ -141,8 +141,8 @@ impl Tick {
             ids.extend(set.add(rows, side.keys())?);
         }
         let mut is_present = vec![true; set.len];
-        let all = (0..set.len as u32).collect();
-        for id in self.absent(&mut set, all, side.other().keys(), other, version).await? {
+        let needed = vec![1; set.len];
+        for id in self.short_of(&mut set, &needed, side.other().keys(), other, version).await? {
             is_present[id as usize] = false;
         }
         Ok(ids.into_iter().map(|id| id.is_some_and(|id| is_present[id as usize])).collect())
@@ -156,7 +156,7 @@ impl Tick {
     ) -> Result<Vec<bool>> {
         let mut has_match = vec![false; chunk.len()];
         let all = chunk.keys()?;
-        for sample in Sample::rounds() {
+        for sample in Sample::rounds(1) {
             let open = (0..chunk.len() as u32).filter(|row| !has_match[*row as usize]);
             let open = UInt32Array::from(open.collect::<Vec<_>>());
             let values = take_arrays(&all.values, &open, None).map_err(failed)?;
@@ -170,31 +170,33 @@ impl Tick {
         Ok(has_match)
     }
 
-    /// Returns those of some keys that no row of a node has in `columns`.
-    async fn absent(
+    /// Returns the keys that fewer rows of a node have in `columns` than are `needed` for them.
+    async fn short_of(
         &self,
         set: &mut KeySet,
-        mut ids: Vec<u32>,
+        needed: &[i64],
         columns: &[usize],
         node: &DeltaNode,
         version: Version,
     ) -> Result<Vec<u32>> {
-        let mut is_missing = vec![false; set.len];
-        for id in &ids {
-            is_missing[*id as usize] = true;
-        }
-        for sample in Sample::rounds() {
+        let mut ids: Vec<u32> = (0..set.len as u32).filter(|id| needed[*id as usize] > 0).collect();
+        let mut lacking = vec![0; set.len];
+        for sample in Sample::rounds(needed.iter().max().map_or(0, |most| *most as usize)) {
+            for id in &ids {
+                lacking[*id as usize] = needed[*id as usize];
+            }
             let keys = Keys { sample: sample.clone(), ..Keys::new(columns, set.values(&ids)?) };
             let mut rows = self.rows(node, version, Some(keys));
-            let mut missing = ids.len();
-            while missing > 0
+            let mut open = ids.len();
+            while open > 0
                 && let Some(batch) = rows.try_next().await?
             {
                 for id in set.search(batch.rows(), columns)?.into_iter().flatten() {
-                    missing -= usize::from(std::mem::take(&mut is_missing[id as usize]));
+                    lacking[id as usize] -= 1;
+                    open -= usize::from(lacking[id as usize] == 0);
                 }
             }
-            ids.retain(|id| is_missing[*id as usize]);
+            ids.retain(|id| lacking[*id as usize] > 0);
             if !sample.is_some_and(|sample| sample.is_cut()) {
                 break;
             }
@@ -248,15 +250,12 @@ impl Tick {
     ) -> Result<Rows<'a>> {
         let other = side.other();
         let mut has_match_now = vec![None; set.len];
-        let mut ids = Vec::new();
-        // A key that has gained rows is present now, and one that has lost rows was present before.
-        for (sign, unknown) in [(1, Version::Old), (-1, Version::New)] {
-            let some =
-                (0..set.len as u32).filter(|id| sums[*id as usize].signum() == sign).collect();
-            for id in self.absent(&mut set, some, other.keys(), changed, unknown).await? {
-                has_match_now[id as usize] = Some(sign > 0);
-                ids.push(id);
-            }
+        // A key is new if it has only the rows that it has gained, and gone if it has lost rows and has none.
+        let needed: Vec<_> =
+            sums.iter().map(|sum| if *sum == 0 { 0 } else { sum.max(&0) + 1 }).collect();
+        let ids = self.short_of(&mut set, &needed, other.keys(), changed, Version::New).await?;
+        for id in &ids {
+            has_match_now[*id as usize] = Some(sums[*id as usize] > 0);
         }
         if ids.is_empty() {
             return Ok(stream::empty().boxed());
