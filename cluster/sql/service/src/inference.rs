@@ -231,7 +231,7 @@ impl Inference for Blocking {
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
         // The scan reports any error.
         let sample = self.cancelled.run_until_cancelled(Box::pin(async {
-            newest(&timeline, relation).await.ok()??.sample(columns, &context).await.ok()
+            newest(&timeline, relation).await.ok()??.quick_sample(columns, &context).await.ok()
         }));
         let (blocks, rows) = block_on(&self.runtime, sample)??;
         let sample = Arc::new(TableSample { blocks, rows });

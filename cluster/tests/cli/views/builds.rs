@@ -69,7 +69,7 @@ async fn explain_names_what_a_change_may_have_to_recompute() {
         ("ARRAY_AGG(n) AS ns FROM t", Some("array_agg handles all rows of its group")),
         (
             "RANK() OVER (ORDER BY n) AS r FROM t",
-            Some("rank may recompute all rows of its partition"),
+            Some("OVER may recompute all rows of its partition"),
         ),
     ] {
         let plan =

@@ -34,15 +34,39 @@ impl Snapshot {
         columns: &SchemaRef,
         context: &ConnectorContext,
     ) -> Result<(Vec<RecordBatch>, u64)> {
+        self.sample_of(READ_ROWS_MAX, columns, context).await
+    }
+
+    /// Like [`sample`](Self::sample), but reads only about as many rows as it returns. They are the first of
+    /// each piece.
+    ///
+    /// # Errors
+    /// `Storage`; `Invalid` if the columns do not fit.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn quick_sample(
+        &self,
+        columns: &SchemaRef,
+        context: &ConnectorContext,
+    ) -> Result<(Vec<RecordBatch>, u64)> {
+        self.sample_of(SAMPLE_ROWS, columns, context).await
+    }
+
+    async fn sample_of(
+        &self,
+        read_rows: usize,
+        columns: &SchemaRef,
+        context: &ConnectorContext,
+    ) -> Result<(Vec<RecordBatch>, u64)> {
         let scan = Scan::new(&ScanSpec::of_columns(&self.relation, columns), self, context)?;
         let pieces = Arc::new(scan).pieces(PIECES_MAX).await?;
         let step = pieces.len().div_ceil(PIECES_MAX).max(1);
-        let stride = (self.estimated_rows() as usize).clamp(1, READ_ROWS_MAX).div_ceil(SAMPLE_ROWS);
+        let stride = (self.estimated_rows() as usize).clamp(1, read_rows).div_ceil(SAMPLE_ROWS);
         let (mut blocks, mut seen_blocks, mut rows, mut bytes) = (Vec::new(), 0, 0, 0);
         let (pieces, mut is_exact) = (pieces.into_iter().step_by(step), step == 1);
         for (left, mut piece) in (1..=pieces.len()).rev().zip(pieces) {
             // Each piece gets an equal share of what the earlier ones have left.
-            let rows_max = rows + READ_ROWS_MAX.saturating_sub(rows) / left;
+            let rows_max = rows + read_rows.saturating_sub(rows) / left;
             let bytes_max = bytes + SAMPLE_BYTES_MAX.saturating_sub(bytes) / left;
             while let Some(batch) = piece.try_next().await? {
                 for first in (0..batch.num_rows()).step_by(BLOCK_ROWS) {

@@ -17,8 +17,14 @@ use super::over::over_aggregate::affected_rows::Reach;
 pub fn costs_of_a_change(nodes: &[Node<'_>]) -> Vec<String> {
     let mut costs = Vec::new();
     for (node, delta_join) in nodes.iter().zip(delta_join_numbers(nodes)) {
-        let (NodeKind::Operator(operator), None) = (&node.kind, delta_join) else { continue };
-        for cost in costs_in(operator) {
+        let NodeKind::Operator(operator) = &node.kind else { continue };
+        let own = match &operator.spec {
+            OperatorSpec::ChangelogJoin(spec) if delta_join.is_some() && spec.filter.is_some() => {
+                vec!["a join tests its condition on all rows that have the key".to_owned()]
+            }
+            _ => costs_in(operator),
+        };
+        for cost in own {
             if !costs.contains(&cost) {
                 costs.push(cost);
             }
@@ -40,12 +46,14 @@ fn costs_in(node: &OperatorNode) -> Vec<String> {
             names.map(|name| format!("{name} handles all rows of its group")).collect()
         }
         OperatorSpec::OverAggregate(spec) => {
-            let calls = spec.calls.iter().filter(|call| Reach::of(call).is_none());
-            let names = calls.map(|call| aggregate_name(call.function.name()));
-            names.map(|name| format!("{name} may recompute all rows of its partition")).collect()
+            let reaches_all = spec.calls.iter().any(|call| Reach::of(call).is_none());
+            reaches_all
+                .then(|| "OVER may recompute all rows of its partition".to_owned())
+                .into_iter()
+                .collect()
         }
         OperatorSpec::ChangelogJoin(spec) if spec.on.is_empty() => {
-            vec!["a join without an equality may read all rows of its other side".to_owned()]
+            vec!["a join without an equality reads all rows of its other side, or those in its range".to_owned()]
         }
         _ => Vec::new(),
     }
