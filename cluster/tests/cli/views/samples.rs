@@ -32,7 +32,7 @@ async fn large_groups_are_divided_and_selective_sides_are_stored() {
     };
     for (query, expected) in [
         (format!("{join} > 990"), Some("the join on (shop) = (id): stores its sides")),
-        (format!("{join} BETWEEN s.id AND s.id"), Some("would test its condition")),
+        (format!("{join} < s.id"), Some("would test its condition")),
         (format!("{join} > 500"), None),
         (format!("{join} = 990"), None),
         (ranking("shop"), Some("the ranking by shop: divided")),
