@@ -515,7 +515,8 @@ fn operators_have_the_ids_that_checkpoints_know() {
                     .iter()
                     .map(|source| (format!("source {}", source.table), source.id));
                 let sink = stage.sink.iter().map(|sink| (format!("sink {}", sink.table), sink.id));
-                let operators = stage.chain.iter().map(|node| {
+                let known = stage.chain.iter().filter(|node| !node.spec.only_saves_work());
+                let operators = known.map(|node| {
                     let spec = format!("{:?}", node.spec);
                     (spec.split('(').next().unwrap_or_default().to_owned(), node.id)
                 });

@@ -25,7 +25,7 @@ use datafusion::physical_expr::expressions::Column;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{
     ChangelogMode, CollectErrorsSpec, JobGraph, JobSettings, LimitSpec, OperatorSpec,
-    split_window_aggregates,
+    split_group_aggregates, split_window_aggregates,
 };
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::tokenizer::Span;
@@ -185,6 +185,10 @@ impl<'a> Lowering<'a> {
         self.errors.map_or(Ok(()), |errors| dead_letters::add_errors_stage(&mut graph, errors))?;
         split_window_aggregates(&mut graph)
             .map_err(|error| DataFusionError::External(Box::new(error)))?;
+        // A job of an earlier version may run on workers that lack the operator.
+        if self.version >= SemanticsVersion::V5 {
+            split_group_aggregates(&mut graph);
+        }
         distribution::check(&graph)?;
         Ok((graph, self.bounded, self.warnings))
     }

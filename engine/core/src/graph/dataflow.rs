@@ -1,12 +1,12 @@
 //! A job graph as one DAG of sources, operators and sinks, independent of parallelism.
 //!
-//! Stage boundaries and operators that only save work are dropped, and the two phases of a window aggregate
+//! Stage boundaries and operators that only save work are dropped, and the two phases of an aggregate
 //! become one operator again.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::{ExtensionSpec, JobGraph, OperatorNode, OperatorSpec, SinkSpec, SourceSpec};
+use super::{JobGraph, LocalGroupAggregateSpec, OperatorNode, OperatorSpec, SinkSpec, SourceSpec};
 use crate::OperatorId;
 
 /// A source, an operator or a sink, with its inputs.
@@ -84,7 +84,12 @@ impl JobGraph {
 fn unsplit(node: &OperatorNode) -> Option<Cow<'_, OperatorNode>> {
     match &node.spec {
         OperatorSpec::LocalWindowAggregate(_) => None,
-        spec if matches!(spec.extension(), Some(ExtensionSpec::ExtremeFilter(_))) => None,
+        spec if spec.only_saves_work() => None,
+        OperatorSpec::GroupAggregate(_)
+            if let Some(rows) = LocalGroupAggregateSpec::input_of(&node.inputs[0]) =>
+        {
+            Some(Cow::Owned(OperatorNode { inputs: vec![rows], ..node.clone() }))
+        }
         OperatorSpec::FinalWindowAggregate(last) => Some(Cow::Owned(OperatorNode {
             id: node.id,
             spec: OperatorSpec::WindowAggregate(last.whole.clone()),

@@ -60,6 +60,8 @@ pub use self::rejects::{RowCheck, SideOutput};
 pub use self::request::keys::{CHANGES_BY_KEY, DATA_IDENTITY, EMITS_CHANGES, FEEDS_LOOKUPS};
 pub use self::request::{OverwriteClause, ScanChanges, ScanRequest, SinkRequest, TargetRead};
 pub use self::restart::RestartStrategy;
+#[doc(hidden)]
+pub use self::two_phase::split_group_aggregates;
 pub use self::two_phase::split_window_aggregates;
 pub use self::window::{Window, WindowSpec};
 use crate::{Opaque, OperatorId, StageId};

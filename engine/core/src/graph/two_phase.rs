@@ -1,4 +1,4 @@
-//! Splits window aggregates into a local phase before the exchange and a final phase after it.
+//! Splits aggregates into a local phase before the exchange and a final phase after it.
 
 use std::sync::Arc;
 
@@ -6,9 +6,11 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
 use datafusion::functions_aggregate::count::count_udaf;
 
 use super::{
-    AggregateCall, ChangelogMode, FinalWindowAggregateSpec, JobGraph, LocalWindowAggregateSpec,
-    OperatorNode, OperatorSpec, Partitioning, SideOutput, Stage, WindowAggregateSpec, WindowSpec,
+    AggregateCall, ChangelogMode, Emit, FinalWindowAggregateSpec, GroupAggregateSpec, JobGraph,
+    LocalGroupAggregateSpec, LocalWindowAggregateSpec, OperatorNode, OperatorSpec, Partitioning,
+    SideOutput, Stage, WindowAggregateSpec, WindowSpec,
 };
+use crate::wording::function_names::aggregate_name;
 use crate::{Error, OperatorId, Result, StageId};
 
 /// Converts window aggregates to two phases, so that rows are pre-aggregated before they cross the
@@ -48,6 +50,57 @@ pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Gives the group aggregates that follow an exchange a local phase, if their calls can be merged.
+pub fn split_group_aggregates(graph: &mut JobGraph) {
+    let unmatched = &graph.receivers_of_unmatched() | &graph.receivers_of_deletions();
+    for index in 0..graph.stages.len() {
+        let stage = &graph.stages[index];
+        let Some(node) = stage.chain.first().filter(|node| !unmatched.contains(&node.id)) else {
+            continue;
+        };
+        let OperatorSpec::GroupAggregate(spec) = &node.spec else { continue };
+        let is_exchange = |edge: &super::Edge| {
+            let from = graph.stage(edge.from);
+            sends_only_here(graph, from)
+                && from.parallelism.max(stage.parallelism) > 1
+                && matches!(edge.partitioning, Partitioning::Hash(_) | Partitioning::RoundRobin)
+        };
+        let is_split = can_merge(spec)
+            && spec.ttl.or(graph.settings.state_ttl).is_none()
+            && graph.errors_stage().is_none()
+            && graph.outputs(stage.id).all(|edge| edge.side_output().is_none())
+            && stage.source.is_none()
+            && graph.inputs(stage.id).all(is_exchange);
+        if !is_split {
+            continue;
+        }
+        let local = OperatorNode {
+            id: node.id,
+            spec: LocalGroupAggregateSpec { whole: spec.clone() }.into(),
+            inputs: node.inputs.clone(),
+            output: LocalGroupAggregateSpec::output_for(&node.inputs[0]),
+        };
+        let id = stage.id;
+        for (number, edge) in graph.edges.iter_mut().filter(|edge| edge.to == id).enumerate() {
+            edge.schema = Arc::clone(&local.output);
+            let id = local_id(local.id, number);
+            graph.stages[edge.from.index()].chain.push(OperatorNode { id, ..local.clone() });
+        }
+        graph.stages[index].chain[0].inputs = vec![local.output];
+    }
+}
+
+/// Returns whether the states of an aggregation can be added up. With retractions, MIN and MAX keep all values.
+fn can_merge(spec: &GroupAggregateSpec) -> bool {
+    let is_mergeable = |call: &AggregateCall| match aggregate_name(call.function.name()) {
+        _ if call.distinct || !call.order_by.is_empty() => false,
+        "count" | "sum" | "avg" => true,
+        "min" | "max" => spec.input == ChangelogMode::AppendOnly,
+        _ => false,
+    };
+    spec.emit != Emit::First && spec.weights.is_none() && spec.aggregates.iter().all(is_mergeable)
 }
 
 impl WindowAggregateSpec {

@@ -4,6 +4,7 @@ use rainstorm_core::Result;
 use rainstorm_core::graph::{ExtensionSpec, OperatorNode, OperatorSpec};
 
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::aggregate::local_group_aggregate::LocalGroupAggregate;
 use super::changelog::clock_row::ClockRow;
 use super::changelog::collect_errors::CollectErrors;
 use super::changelog::complete::ChangelogComplete;
@@ -78,6 +79,9 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
         OperatorSpec::ExtremeFilter(spec) => match spec {
             ExtensionSpec::ExtremeFilter(spec) => Box::new(ExtremeFilter::new(spec, node)?),
+            ExtensionSpec::LocalGroupAggregate(spec) => {
+                Box::new(LocalGroupAggregate::new(&spec.whole, node)?)
+            }
             ExtensionSpec::ClockRow(spec) => Box::new(ClockRow::new(spec, node)),
             ExtensionSpec::TimeMark(spec) => Box::new(TimeMark::new(spec, node, context)?),
             ExtensionSpec::UpdatingWindowAggregate(spec) => {

@@ -3,7 +3,7 @@
 //! | family | operators |
 //! | --- | --- |
 //! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark, PythonCall |
-//! | `aggregate` | GroupAggregate, and the accumulators |
+//! | `aggregate` | GroupAggregate and its local phase, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, their updating forms, ChangelogSession |
 //! | `join` | ChangelogJoin, IntervalJoin, ExtremeFilter, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |

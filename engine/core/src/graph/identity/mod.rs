@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use self::lineage::{canonical_inputs, lineages};
+use super::JobGraph;
 use super::dataflow::{Node, NodeKind};
-use super::{ExtensionSpec, JobGraph, OperatorNode};
 use crate::OperatorId;
 
 /// Computes the id of each node from the structure of the dataflow alone.
@@ -45,7 +45,8 @@ impl JobGraph {
         let mut ids = structural_ids(&self.dataflow()).into_iter();
         self.change_ids(|old| ids.next().unwrap_or(old));
         let operators = self.stages.iter_mut().flat_map(|stage| &mut stage.chain);
-        for (number, filter) in operators.filter(|operator| is_extreme_filter(operator)).enumerate()
+        for (number, filter) in
+            operators.filter(|operator| operator.spec.only_saves_work()).enumerate()
         {
             filter.id = OperatorId(hash_of("extreme-filter", [number as u64]));
         }
@@ -75,18 +76,14 @@ impl JobGraph {
 
     fn change_ids(&mut self, mut change: impl FnMut(OperatorId) -> OperatorId) {
         for stage in &mut self.stages {
-            let operators = stage.chain.iter_mut().filter(|operator| !is_extreme_filter(operator));
+            let operators =
+                stage.chain.iter_mut().filter(|operator| !operator.spec.only_saves_work());
             let ids = (stage.source.iter_mut().map(|source| &mut source.id))
                 .chain(operators.map(|operator| &mut operator.id))
                 .chain(stage.sink.iter_mut().map(|sink| &mut sink.id));
             ids.for_each(|id| *id = change(*id));
         }
     }
-}
-
-/// Such a filter is no node of the dataflow.
-fn is_extreme_filter(operator: &OperatorNode) -> bool {
-    matches!(operator.spec.extension(), Some(ExtensionSpec::ExtremeFilter(_)))
 }
 
 /// Computes ids from a signature for each node. The ids of 0.1.0 are computed by it too, so it is

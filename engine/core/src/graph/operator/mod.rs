@@ -19,6 +19,8 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+#[doc(hidden)]
+pub use self::aggregate::local_group_aggregate::LocalGroupAggregateSpec;
 pub use self::changelog::clock_row::ClockRowSpec;
 #[doc(hidden)]
 pub use self::changelog::collect_errors::CollectErrorsSpec;
@@ -108,6 +110,16 @@ impl OperatorSpec {
     #[must_use]
     pub fn extension(&self) -> Option<&ExtensionSpec> {
         if let Self::ExtremeFilter(spec) = self { Some(spec) } else { None }
+    }
+
+    /// Returns whether the operator only saves work, and is therefore no node of the dataflow.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_saves_work(&self) -> bool {
+        matches!(
+            self.extension(),
+            Some(ExtensionSpec::ExtremeFilter(_) | ExtensionSpec::LocalGroupAggregate(_))
+        )
     }
 
     /// Returns whether the operator can spill its state to disk. State is spilled by key.
@@ -341,5 +353,7 @@ operators! {
         TimeMark(TimeMarkSpec),
         /// Keeps one row with a value of the current time up to date.
         ClockRow(ClockRowSpec),
+        /// The first phase of `GroupAggregate`.
+        LocalGroupAggregate(LocalGroupAggregateSpec),
     }
 }

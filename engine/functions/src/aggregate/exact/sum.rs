@@ -34,6 +34,13 @@ impl ExactSum {
         self.add_scaled((square >> DIGIT_BITS) as u64, 2 * exponent + DIGIT_BITS, weight);
     }
 
+    /// Adds another sum.
+    pub fn add_sum(&mut self, other: &Self) {
+        for (place, digit) in (other.first..).zip(&other.digits) {
+            *self.digit(place) += digit;
+        }
+    }
+
     fn add_scaled(&mut self, whole: u64, exponent: i32, sign: i64) {
         let shifted = u128::from(whole) << exponent.rem_euclid(DIGIT_BITS);
         let place = exponent.div_euclid(DIGIT_BITS);

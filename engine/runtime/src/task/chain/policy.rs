@@ -141,7 +141,7 @@ fn reads_history(spec: &OperatorSpec) -> bool {
         | OperatorSpec::Sort(_)
         | OperatorSpec::Limit(_) => false,
         OperatorSpec::TopN(spec) => spec.window.is_some(),
-        other => !other.compares_with_clock(),
+        other => !other.compares_with_clock() && !other.only_saves_work(),
     }
 }
 

@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef};
 use arrow::buffer::NullBuffer;
 use rainstorm_core::{Error, Result};
 
-use super::{GroupAccumulator, each_row, integers, pick};
+use super::{GroupAccumulator, Merge, each_row, integers, pick};
 use crate::state::memory::pages::Pages;
 
 /// Counts the rows in which no argument is NULL. State: the count.
@@ -51,16 +51,27 @@ impl GroupAccumulator for Count {
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
-        let [counts] = state else {
-            return Err(Error::Internal("COUNT expects one state column".to_owned()));
-        };
-        for (id, count) in ids.iter().zip(integers(counts)?.values()) {
-            self.counts[*id as usize] = *count;
-        }
-        Ok(())
+        self.free(ids);
+        self.merge(ids, state)
     }
 
     fn memory_bytes(&self) -> usize {
         self.counts.memory_bytes()
+    }
+
+    fn mergeable(&mut self) -> Option<&mut dyn Merge> {
+        Some(self)
+    }
+}
+
+impl Merge for Count {
+    fn merge(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        let [counts] = state else {
+            return Err(Error::Internal("COUNT expects one state column".to_owned()));
+        };
+        for (id, count) in ids.iter().zip(integers(counts)?.values()) {
+            self.counts[*id as usize] += *count;
+        }
+        Ok(())
     }
 }

@@ -6,8 +6,8 @@ use std::cmp::Ordering;
 use arrow::array::ArrayRef;
 use rainstorm_core::{Error, Result};
 
-use super::GroupAccumulator;
 use super::values::Values;
+use super::{GroupAccumulator, Merge};
 use crate::state::memory::pages::Pages;
 
 /// Keeps the minimum or maximum. State: that value.
@@ -83,5 +83,15 @@ impl<V: Values> GroupAccumulator for MinMax<V> {
 
     fn memory_bytes(&self) -> usize {
         self.best.memory_bytes() + self.heap_bytes
+    }
+
+    fn mergeable(&mut self) -> Option<&mut dyn Merge> {
+        Some(self)
+    }
+}
+
+impl<V: Values> Merge for MinMax<V> {
+    fn merge(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        self.restore(ids, state)
     }
 }

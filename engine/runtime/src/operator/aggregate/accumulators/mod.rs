@@ -91,6 +91,17 @@ pub(crate) trait GroupAccumulator: Send {
     fn value_lists(&mut self) -> Option<&mut dyn ValueLists> {
         None
     }
+
+    /// Returns itself if its states can be added up.
+    fn mergeable(&mut self) -> Option<&mut dyn Merge> {
+        None
+    }
+}
+
+/// An accumulator that can add the [states](GroupAccumulator::state) of another to its own.
+pub(crate) trait Merge {
+    /// Adds row `n` of the state to the group `ids[n]`.
+    fn merge(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()>;
 }
 
 /// Accumulates the rows that pass `FILTER`. They are gathered first, because a branch per row is

@@ -7,7 +7,7 @@ use arrow::datatypes::Float64Type;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::exact::{CLASSES, ExactMoments, ExactSum, Statistic};
 
-use super::{GroupAccumulator, each_row, integers, mismatch};
+use super::{GroupAccumulator, Merge, each_row, integers, mismatch};
 use crate::state::memory::pages::Pages;
 
 /// Keeps the count, the exact sum and, if needed, the exact sum of squares of each group.
@@ -78,6 +78,21 @@ impl GroupAccumulator for Moments {
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        self.free(ids);
+        self.merge(ids, state)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.groups.memory_bytes() + self.heap_bytes
+    }
+
+    fn mergeable(&mut self) -> Option<&mut dyn Merge> {
+        Some(self)
+    }
+}
+
+impl Merge for Moments {
+    fn merge(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [sums, squares, counts @ ..] = state else {
             return Err(Error::Internal("accumulator state has no sum columns".to_owned()));
         };
@@ -87,16 +102,14 @@ impl GroupAccumulator for Moments {
                 bytes.and_then(ExactSum::from_bytes).ok_or_else(|| mismatch("an exact sum", sums))
             };
             let group = &mut self.groups[*id as usize];
-            (group.sum, group.squares) = (read(sums)?, read(squares)?);
+            self.heap_bytes -= group.heap_bytes();
+            group.sum.add_sum(&read(sums)?);
+            group.squares.add_sum(&read(squares)?);
             for (count, counts) in group.counts.iter_mut().zip(counts) {
-                *count = integers(counts)?.value(row);
+                *count += integers(counts)?.value(row);
             }
             self.heap_bytes += group.heap_bytes();
         }
         Ok(())
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.groups.memory_bytes() + self.heap_bytes
     }
 }

@@ -20,7 +20,7 @@ use rainstorm_core::wording::aggregate_sql;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::{SumResult, Total, rounded_quotient, total_type};
 
-use super::{GroupAccumulator, each_row, integers, mismatch, pick};
+use super::{GroupAccumulator, Merge, each_row, integers, mismatch, pick};
 use crate::state::memory::pages::Pages;
 
 /// The extra digits that DataFusion requires in the sum for a decimal average.
@@ -177,6 +177,21 @@ where
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        self.free(ids);
+        self.merge(ids, state)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.sums.memory_bytes() + self.counts.memory_bytes()
+    }
+
+    fn mergeable(&mut self) -> Option<&mut dyn Merge> {
+        Some(self)
+    }
+}
+
+impl<T, W: ArrowPrimitiveType> Merge for Sum<T, W> {
+    fn merge(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [sums, counts] = state else {
             return Err(Error::Internal(format!(
                 "SUM expects 2 state columns, found {}",
@@ -186,14 +201,10 @@ where
         let sums = sums.as_primitive_opt::<W>().ok_or_else(|| mismatch("a sum", sums))?;
         let values = sums.values().iter().zip(integers(counts)?.values());
         for (id, (sum, count)) in ids.iter().zip(values) {
-            self.sums[*id as usize] = *sum;
-            self.counts[*id as usize] = *count;
+            self.sums[*id as usize] = self.sums[*id as usize].add_wrapping(*sum);
+            self.counts[*id as usize] += *count;
         }
         Ok(())
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.sums.memory_bytes() + self.counts.memory_bytes()
     }
 }
 

@@ -29,6 +29,17 @@ pub(super) enum Flush {
 }
 
 impl GroupAggregate {
+    /// Marks the groups in `self.ids` as dirty, and keeps the results that they have emitted.
+    pub(super) fn touch_groups(&mut self, out: &mut Output) -> Result<()> {
+        self.retract_errors(&self.ids, out)?;
+        let emitted = self.groups.touch(&self.ids);
+        for ids in emitted.chunks(self.groups_at_once()) {
+            let columns = self.read(ids)?;
+            self.before.push(ids, columns);
+        }
+        Ok(())
+    }
+
     /// Emits the changes of all dirty groups, or fails the task.
     pub(super) fn emit_all(&mut self, out: &mut Output) -> Result<()> {
         self.emit_dirty(usize::MAX, out)?;

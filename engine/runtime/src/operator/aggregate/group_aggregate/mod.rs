@@ -7,7 +7,9 @@ use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::batch::columns::cast_to_field;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use rainstorm_core::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
+use rainstorm_core::graph::{
+    ChangelogMode, Emit, GroupAggregateSpec, LocalGroupAggregateSpec, OperatorNode,
+};
 use rainstorm_core::hash::hash_columns;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
@@ -17,6 +19,7 @@ use self::flush::Flush;
 use self::status::GroupStatus;
 use super::accumulators::{GroupAccumulator, Membership, column, integers, update_filtered};
 use super::call::{Aggregate, Arguments};
+use super::partial_state::PartialState;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::table::keyed_table::KeyedTable;
@@ -54,6 +57,10 @@ pub(crate) struct GroupAggregate {
     input: ChangelogMode,
     weights: Option<PhysicalExprRef>,
     counts: Counts,
+    /// The columns of an input row, without any partial aggregate.
+    input_schema: SchemaRef,
+    /// Present once a partial aggregate has arrived.
+    encoding: Option<PartialState>,
     schema: SchemaRef,
     table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
@@ -98,7 +105,8 @@ impl GroupAggregate {
             let message = "Emit::First requires append-only input, keys and no aggregates";
             return Err(Error::Invalid(message.to_owned()));
         }
-        let input = &node.inputs[0];
+        let input = &LocalGroupAggregateSpec::input_of(&node.inputs[0])
+            .unwrap_or(Arc::clone(&node.inputs[0]));
         let keys: Vec<_> = spec.keys.iter().map(|key| Arc::clone(&input.fields()[*key])).collect();
         let aggregates = spec
             .aggregates
@@ -121,6 +129,8 @@ impl GroupAggregate {
             input: spec.input,
             weights: spec.weights.clone(),
             counts: Counts::default(),
+            input_schema: Arc::clone(input),
+            encoding: None,
             schema: Arc::clone(&node.output),
             table: KeyedTable::new("groups", VERSION, GroupTable::new(&keys)?, ttl),
             before: EmittedResults::new(columns.len()),
@@ -158,6 +168,15 @@ impl GroupAggregate {
         }
         self.table.intern(rows, keys, hashes.unwrap_or(&self.hashes), &mut self.ids)?;
         self.grow();
+        Ok(())
+    }
+
+    /// Looks up the groups of a batch, which the next snapshot saves.
+    fn find_groups(&mut self, batch: &Batch) -> Result<()> {
+        let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
+        let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
+        self.find(batch.num_rows(), &keys, hashes)?;
+        self.table.mark(&self.ids);
         Ok(())
     }
 
@@ -313,6 +332,7 @@ impl Operator for GroupAggregate {
             // Groups are freed after their final result.
             return Err(Error::Internal("rows arrived after the final watermark".to_owned()));
         }
+        let batch = self.merge_partials(batch, out)?;
         let arguments_of = |batch: &Batch| -> Result<Vec<Arguments>> {
             self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows())).collect()
         };
@@ -320,20 +340,12 @@ impl Operator for GroupAggregate {
             return Ok(());
         };
         let mut weights = self.weights(&batch)?;
-        let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
-        let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
-        self.find(batch.num_rows(), &keys, hashes)?;
-        self.table.mark(&self.ids);
+        self.find_groups(&batch)?;
         self.table.renew(&self.ids, now);
         if self.emit == Emit::First {
             return self.emit_new(out);
         }
-        self.retract_errors(&self.ids, out)?;
-        let emitted = self.groups.touch(&self.ids);
-        for ids in emitted.chunks(self.groups_at_once()) {
-            let columns = self.read(ids)?;
-            self.before.push(ids, columns);
-        }
+        self.touch_groups(out)?;
         self.count_rows(&arguments, weights.as_deref_mut())?;
         for (column, arguments) in self.columns.iter_mut().zip(arguments) {
             update_filtered(column.as_mut(), &self.ids, arguments, weights.as_deref())?;
@@ -470,6 +482,7 @@ impl Operator for GroupAggregate {
 mod changes;
 mod flush;
 pub(crate) mod large_groups;
+mod partials;
 mod saved;
 mod status;
 #[cfg(test)]
