@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use datafusion::common::internal_err;
 use datafusion::error::Result;
+use rainstorm_core::connector::timeline::ManagedSink;
 use rainstorm_core::graph::{
     ChangelogMode, ColumnOrigins, Facts, JobGraph, OperatorNode, Partitioning,
     RequiredDistribution, SinkSpec, SinkTarget, Stage,
@@ -56,7 +57,10 @@ pub(super) fn check(graph: &JobGraph) -> Result<()> {
     let mut leaving: Vec<Colocation> = Vec::with_capacity(graph.stages.len());
     for stage in &graph.stages {
         let mut ports = arriving(graph, stage, &leaving);
-        for operator in &stage.chain {
+        // The sources of a delta join emit no rows, and its subtasks divide the work themselves.
+        let is_delta_join = graph.is_in_delta_join(stage);
+        ports.truncate(if is_delta_join { 1 } else { ports.len() });
+        for operator in &stage.chain[usize::from(is_delta_join)..] {
             let Some(leaves) = passed(operator, &ports) else {
                 let id = stage.id;
                 return internal_err!(
@@ -137,9 +141,10 @@ fn are_partners_together(ports: &[Colocation], on: &[(usize, usize)]) -> bool {
 /// writer, in order.
 fn takes(sink: &SinkSpec, rows: &Colocation) -> bool {
     match &sink.target {
-        SinkTarget::Connector { primary_key, .. } => {
+        SinkTarget::Connector { primary_key, options, .. } => {
             let is_keyed = sink.changelog == ChangelogMode::Retract && !primary_key.is_empty();
-            !is_keyed || rows.has_equal(primary_key)
+            let sums_rows = matches!(ManagedSink::of(options), Ok(Some(view)) if !view.is_external && !view.has_upserts);
+            !is_keyed || sums_rows || rows.has_equal(primary_key)
         }
         SinkTarget::Client => true,
     }

@@ -229,13 +229,15 @@ pub(super) struct ScanSites {
     pub(super) merged: Vec<ScanSite>,
     /// The tables into whose sources no predicate is pushed.
     unfiltered: Vec<Arc<TableDefinition>>,
+    /// The name of the table of each scan.
+    scanned: Vec<String>,
 }
 
 impl ScanSites {
     /// Collects the sites of these plans.
     pub(super) fn of(plans: &[&LogicalPlan]) -> Self {
         let collected = |unfiltered| {
-            let mut sites = Self { merged: Vec::new(), unfiltered };
+            let mut sites = Self { merged: Vec::new(), unfiltered, scanned: Vec::new() };
             for plan in plans {
                 sites.collect(plan, 0);
             }
@@ -273,7 +275,13 @@ impl ScanSites {
         }
     }
 
+    /// Returns whether the plans have only one scan of a table.
+    pub(super) fn is_scanned_once(&self, table: &TableDefinition) -> bool {
+        self.scanned.iter().filter(|name| **name == table.name).count() == 1
+    }
+
     fn add(&mut self, site: ScanSite) {
+        self.scanned.push(site.table.name.clone());
         let index = self.find(&site).unwrap_or_else(|| {
             self.merged.push(ScanSite {
                 columns: Vec::new(),

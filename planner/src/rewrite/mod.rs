@@ -68,6 +68,11 @@ use crate::subquery::mark_joins::MarkSubqueries;
 use crate::visit::Rewrite;
 use crate::walk::walk;
 
+/// Estimates the rows of a node from the sizes of its tables.
+pub(crate) fn estimated_rows(node: &stream::Derived<'_>) -> f64 {
+    joins::sizes::Size::of(node).rows()
+}
+
 /// A rule of DataFusion's optimiser.
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(crate) type Rules = Vec<Rule>;

@@ -11,6 +11,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::graph::{
     ChangelogJoinSpec, ChangelogMode, IntervalJoinSpec, OneSidedBound, OperatorSpec, WindowJoinSpec,
 };
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::time::Zone;
 use rainstorm_core::wording::with_sql_types;
 
@@ -214,6 +215,9 @@ impl Lowering<'_> {
         bound: Option<OneSidedBound>,
     ) -> Result<Relation> {
         let sides = self.sides(join, left, right, &[])?;
+        if let Some(small) = bound.is_none().then(|| self.broadcast_side(join, known)).flatten() {
+            return self.broadcast_join(join, sides, small, node.properties.changes);
+        }
         let horizon = bound.and_then(|it| {
             let times =
                 [sides.left.node_column(it.times[0])?, sides.right.node_column(it.times[1])?];
@@ -235,7 +239,14 @@ impl Lowering<'_> {
         let (spec, changelog) = (OperatorSpec::ChangelogJoin(spec), node.properties.changes);
         let mut joined = self.join_node(spec, join.join_type, &sides, changelog)?;
         if is_delta_join(node.plan) {
-            (joined.parallelism, joined.partitioned) = (1, None);
+            joined.partitioned = None;
+            if self.version < SemanticsVersion::V5 {
+                joined.parallelism = 1;
+            }
+            // Only barriers arrive.
+            for port in &mut joined.ports {
+                port.distribution = Distribution::Forward;
+            }
         }
         let columns = joined_columns(&sides, join.join_type, &self.flow)?;
         Ok(Relation { nodes: vec![self.flow.add(joined)], columns, pending: None })

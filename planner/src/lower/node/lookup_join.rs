@@ -90,7 +90,7 @@ impl Lowering<'_> {
     }
 
     /// Adds an operator that joins a stream where its rows are.
-    fn add_lookup(
+    pub(super) fn add_lookup(
         &mut self,
         spec: OperatorSpec,
         Sides { left, right, .. }: &Sides,

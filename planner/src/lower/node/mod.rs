@@ -1,6 +1,7 @@
 //! Lowering of each kind of plan node to operators.
 
 pub(super) mod aggregate;
+mod broadcast;
 pub(super) mod changes;
 mod extreme_filter;
 mod join;

@@ -16,7 +16,7 @@ const MODE: &str = "execution.runtime-mode";
 const REORDERS: &str = "table.optimizer.join-reorder-enabled";
 
 /// Returns the number of copies of each of a query's final rows.
-async fn rows(testbed: &Testbed, mode: &str, sql: &str) -> BTreeMap<Vec<String>, i64> {
+pub(super) async fn rows(testbed: &Testbed, mode: &str, sql: &str) -> BTreeMap<Vec<String>, i64> {
     let answer = testbed.run(with(script(sql), &[(MODE, mode)])).await;
     assert!(answer.finished, "{sql}\n{:?}", answer.failed);
     let mut copies = BTreeMap::new();

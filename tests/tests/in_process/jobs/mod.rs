@@ -8,6 +8,7 @@ mod rescale;
 mod restart;
 mod semantics;
 mod side_by_side;
+mod skew;
 mod statements;
 mod suspended;
 mod testbed;
