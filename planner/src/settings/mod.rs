@@ -224,6 +224,13 @@ impl Settings {
         self.is_parallelism_implied = is_implied;
     }
 
+    /// Returns whether `parallelism.default` is still the cluster's number of slots, and no SET has replaced it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_parallelism_implied(&self) -> bool {
+        self.is_parallelism_implied
+    }
+
     /// Forces the parallelism of jobs, overriding any SET in a script.
     pub fn fix_parallelism(&mut self, parallelism: usize) {
         self.fixed_parallelism = Some(parallelism);

@@ -315,7 +315,7 @@ impl ScriptPlanner {
         let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
         settings::restore(&mut session, restored());
         let (settings, slots) = (changed(&session), usable_slots(&self.workers));
-        let is_implied = default_parallelism(&mut session, slots)?;
+        default_parallelism(&mut session, slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (accounts, needs) = (self.accounts(request).await?, Needs::default());
         let ((planner, host), script) =
@@ -326,12 +326,12 @@ impl ScriptPlanner {
         let (mut session, mut steps) = planned.await.map_err(explain)?;
         connect_moved_view(request, &session, &mut steps)?;
         connect_sink(request, &session, &mut steps)?;
-        reset_script_state(&mut session);
+        let is_implied = reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
         let step_semantics = steps.iter().map(|timed| timed.semantics).collect();
-        let (steps, timeouts): (Vec<_>, _) =
-            steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
+        let timeouts = steps.iter().map(|timed| timed.timeout).collect();
+        let steps: Vec<_> = steps.into_iter().map(|timed| timed.step).collect();
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
         reset_restored(&mut session, restored());

@@ -26,22 +26,25 @@ pub(super) fn reset_default_parallelism(session: &mut Session, slots: usize) -> 
 }
 
 /// Resets what belongs to one script and not to its session, such as the version of a restored job.
-pub(super) fn reset_script_state(session: &mut Session) {
+/// Returns whether the script has kept the implied parallelism.
+pub(super) fn reset_script_state(session: &mut Session) -> bool {
+    let is_implied = session.settings.is_parallelism_implied();
     session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
     session.settings.use_timeline(TimelineUse::None);
     session.settings.imply_parallelism(false);
     session.client = rainstorm_planner::pg_catalog::Client::default();
+    is_implied
 }
 
-/// Uses the number of slots as the parallelism if the session has none, and returns whether it did.
-pub(super) fn default_parallelism(session: &mut Session, slots: usize) -> Result<bool, Failure> {
+/// Uses the number of slots as the parallelism if the session has none.
+pub(super) fn default_parallelism(session: &mut Session, slots: usize) -> Result<(), Failure> {
     let is_implied = session.settings.parallelism().is_none();
     if is_implied {
         let set = session.settings.set(PARALLELISM, &slots.to_string());
         set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
     }
     session.settings.imply_parallelism(is_implied);
-    Ok(is_implied)
+    Ok(())
 }
 
 /// Applies the settings of a restored job. One that this release no longer knows is ignored.
