@@ -354,6 +354,17 @@ impl Timeline {
         ancestors.into_values().collect()
     }
 
+    /// Counts the inserted and retracted rows of a relation between two timestamps.
+    #[doc(hidden)]
+    pub fn changed_rows(&self, url: &str, after: Timestamp, until: Timestamp) -> u64 {
+        let state = &self.shared().state;
+        let changes = state
+            .current(url)
+            .into_iter()
+            .flat_map(|relation| relation.stored.between(after, until));
+        changes.flat_map(|change| &change.parts).map(Part::rows).sum()
+    }
+
     /// Returns whether a managed relation on which a view depends has changed after a timestamp.
     pub fn has_changed(&self, url: &str, after: Timestamp) -> bool {
         self.changes_of_ancestors(url).iter().any(|changed| *changed.borrow() > after)

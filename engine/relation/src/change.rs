@@ -87,8 +87,16 @@ pub fn net(
     columns: &SchemaRef,
     context: &ConnectorContext,
 ) -> BoxStream<'static, Result<Batch>> {
-    let inputs: Vec<Input> =
-        Part::coalesce(parts).iter().map(|part| part.input(None, context)).collect();
+    let inputs = Part::coalesce(parts).iter().map(|part| part.input(None, context)).collect();
+    net_of(inputs, columns, context)
+}
+
+/// Like [`net`], for any inputs.
+pub(super) fn net_of(
+    inputs: Vec<Input>,
+    columns: &SchemaRef,
+    context: &ConnectorContext,
+) -> BoxStream<'static, Result<Batch>> {
     let (columns, limits) = (Arc::clone(columns), Limits::of(context));
     let batches = async move {
         let inputs = cancel(inputs, &columns, limits).await?;

@@ -7,15 +7,17 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rainstorm_core::batch::{Batch, RowKind, record_batch};
+use rainstorm_core::connector::share::Share;
 use rainstorm_core::connector::timeline::{Definition, Following, Timestamp};
 use rainstorm_core::connector::{ConnectorContext, Fetch, ORDER_COLUMNS, RowDetails};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 
-use super::change::net;
+use super::change::{net, net_of};
 use super::client::{Reply, Request, TimelineLink, unexpected_reply};
 use super::part::Part;
 use super::replaced::net_of_replacement;
+use super::rows::columns::failed;
 use super::rows::input::Batches;
 use super::scan::{self, ScanSpec};
 use super::snapshot::Snapshot;
@@ -130,6 +132,24 @@ impl Scan {
         Ok(Reading::new(changed, batches))
     }
 
+    /// Begins to read a share of the changes in a reply. Both rows of an update belong to the same share if
+    /// the scan has the relation's key.
+    pub(super) fn begin_share(&self, reply: Reply, share: Share) -> Result<Reading> {
+        let key =
+            self.relation.key_names().into_iter().map(|name| self.columns.index_of(name).ok());
+        let key = key.collect::<Option<Vec<_>>>().filter(|key| !key.is_empty());
+        let key = key.unwrap_or_else(|| (0..self.columns.fields().len()).collect());
+        if let Reply::Changes { parts, changed } = &reply {
+            self.check_insertions(parts)?;
+            let key = Arc::new(self.columns.project(&key).map_err(failed)?);
+            let own = |part: &Part| part.input(None, &self.context).share(share, Arc::clone(&key));
+            let changes = net_of(parts.iter().map(own).collect(), &self.columns, &self.context);
+            return Ok(Reading::new(*changed, changes));
+        }
+        let Reading { changed, batches, .. } = self.begin(reply)?;
+        Ok(Reading::new(changed, batches.map(move |batch| share.select(&batch?, &key)).boxed()))
+    }
+
     /// Returns the next rows of a reply, or `None` at its end. It is cancel safe.
     pub(super) async fn next(&self, reading: &mut Reading) -> Result<Option<Fetch>> {
         let Some(batch) = reading.batches.try_next().await? else { return Ok(None) };
@@ -150,14 +170,20 @@ impl Scan {
         if parts.is_empty() {
             return Ok(stream::empty().boxed());
         }
+        self.check_insertions(&parts)?;
         let has_retractions = parts.iter().any(Part::has_retractions);
-        if has_retractions && self.following == Following::Insertions {
+        let changes = net(parts, &self.columns, &self.context);
+        if has_retractions { self.paired(changes) } else { Ok(changes) }
+    }
+
+    /// Fails if parts have retractions that the scan cannot follow.
+    fn check_insertions(&self, parts: &[Part]) -> Result<()> {
+        if self.following == Following::Insertions && parts.iter().any(Part::has_retractions) {
             // A view without a checkpoint can start again. Any other is rebuilt.
             let message = format!("rows have been removed from '{}'", self.relation.name);
             return Err(Error::External { message, is_transient: true });
         }
-        let changes = net(parts, &self.columns, &self.context);
-        if has_retractions { self.paired(changes) } else { Ok(changes) }
+        Ok(())
     }
 
     /// Reads the difference that the replacement of the relation makes to these columns.

@@ -13,6 +13,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::indexed::{Found, IndexedInput, InputAtTick};
+use rainstorm_core::connector::share::Share;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::Instant;
@@ -283,12 +284,25 @@ impl InputAtTick for RelationAtTick {
     }
 
     fn scan(&self, filter: Option<&PhysicalExprRef>) -> BoxStream<'_, Result<Batch>> {
+        self.scan_share(filter, Share { number: 0, of: 1 })
+    }
+
+    fn scan_share(
+        &self,
+        filter: Option<&PhysicalExprRef>,
+        share: Share,
+    ) -> BoxStream<'_, Result<Batch>> {
         let filter = filter.cloned();
         let rows = async move {
-            let readers = Handle::current().metrics().num_workers().min(READERS_MAX);
+            let cores = Handle::current().metrics().num_workers().min(READERS_MAX);
+            // All subtasks must get the same pieces, whatever their cores.
+            let (count, readers) = if share.of > 1 { (share.of, 1) } else { (cores, cores) };
             let (scan, snapshot) = (&self.relation.scan, self.stored().await?);
-            let pieces = scan.pieces(snapshot, filter.as_ref(), readers).await?;
-            Ok::<_, Error>(side_by_side(pieces, readers))
+            let pieces = scan.pieces(snapshot, filter.as_ref(), count).await?.into_iter();
+            Ok::<_, Error>(side_by_side(
+                pieces.skip(share.number).step_by(share.of).collect(),
+                readers,
+            ))
         };
         stream::once(rows).try_flatten().boxed()
     }

@@ -46,6 +46,8 @@ pub use self::rows::columns::{conform, trimmed};
 pub use self::rows::encoder::RowEncoder;
 pub use self::snapshot::{RowSource, Snapshot, StatementRows};
 pub use self::stored::{Difference, Files, StoredTable};
+#[doc(hidden)]
+pub use self::ticked::reshared;
 pub use self::ticked::{check_shares, into_shares, split_on_timeline};
 pub use self::writer::PartWriter;
 

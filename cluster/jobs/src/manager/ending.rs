@@ -52,6 +52,9 @@ impl JobManager {
         self.restart_at = now;
         let why = match &self.next_graph {
             Some(next) if Arc::ptr_eq(&next.0, &self.graph) => "its watermark is being reset",
+            Some(next) if widths(&next.0).eq(widths(&self.graph)) => {
+                "it is moving to a worker with less load"
+            }
             Some(_) => "it is being rescaled",
             None => "one of its workers is being drained",
         };
@@ -150,4 +153,8 @@ impl JobManager {
             self.enter(if failed { JobState::Failed } else { JobState::Cancelled }, effects);
         }
     }
+}
+
+fn widths(graph: &rainstorm_core::graph::JobGraph) -> impl Iterator<Item = usize> {
+    graph.stages.iter().map(|stage| stage.parallelism)
 }

@@ -11,8 +11,9 @@ use super::message::{WorkerId, WorkerSlots};
 ///
 /// A slot holds one subtask of every stage, as in Flink. A job thus needs as many slots as its
 /// widest stage has subtasks, and forward edges stay within a worker. Each slot goes to the worker
-/// with the lowest load for its size. Slots measure load and are not a limit: tasks are
-/// cooperative, and a query on a busy cluster should run slowly rather than wait indefinitely.
+/// with the lowest load for its size, among those whose slots the job has filled least often.
+/// Slots measure load and are not a limit: tasks are cooperative, and a query on a busy cluster
+/// should run slowly rather than wait indefinitely.
 pub(crate) fn place(
     graph: &JobGraph,
     workers: &[WorkerSlots],
@@ -24,7 +25,10 @@ pub(crate) fn place(
         let (worker, used) = load.iter_mut().min_by(|(a, a_used), (b, b_used)| {
             // used / slots, compared without dividing.
             let (a_load, b_load) = ((*a_used + 1) * b.slots.max(1), (*b_used + 1) * a.slots.max(1));
-            a_load.cmp(&b_load).then_with(|| a.worker.cmp(&b.worker))
+            let rounds =
+                |worker: &WorkerSlots, used: usize| (used - worker.used) / worker.slots.max(1);
+            let by_rounds = rounds(a, *a_used).cmp(&rounds(b, *b_used));
+            by_rounds.then(a_load.cmp(&b_load)).then_with(|| a.worker.cmp(&b.worker))
         })?;
         *used += 1;
         slots.push(worker.worker.clone());
@@ -81,6 +85,11 @@ mod tests {
     #[test]
     fn larger_and_idler_workers_take_more() {
         check(&[3], &[("a", 1, 0), ("b", 4, 1)], &["b", "b", "a"]);
+    }
+
+    #[test]
+    fn a_wide_job_uses_busy_workers_too_but_not_for_its_single_tasks() {
+        check(&[2, 1], &[("a", 1, 40), ("b", 1, 0)], &["b", "a", "b"]);
     }
 
     #[test]

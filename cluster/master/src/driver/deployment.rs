@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::Driver;
+use super::division::{Divisible, with_shares};
 use super::worker_channel::{Command, WorkerChannel};
 use crate::convert::deploy_request;
 
@@ -29,11 +30,23 @@ impl Driver {
     }
 
     pub(super) fn deploy(&mut self, worker: WorkerId, deployment: &Deployment) {
+        let reshared;
+        let mut deployment = deployment;
+        if let Some(view) = &mut self.view {
+            reshared = Deployment { splits: with_shares(deployment), ..deployment.clone() };
+            deployment = &reshared;
+            view.divisible = Divisible::of(deployment);
+            // Its workers would read whole changes.
+            if self.runner.node.members.has_release("0.4") {
+                view.divisible = Divisible::default();
+            }
+        }
         let attempt = (deployment.generation, deployment.attempt);
         let (job_id, peer, attempt_number) = (&self.job.id, &worker, deployment.attempt.0);
         tracing::info!(target: EVENTS, %job_id, %peer, attempt = attempt_number, "tasks deployed");
         self.job.set_graph(Arc::clone(&deployment.graph.0));
         self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
+        self.job.set_first_worker(deployment.placement.values().next());
         self.open_channel(&worker, deployment.generation, deployment.attempt);
         let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
         let mut peers = self.runner.workers.addresses();
@@ -75,6 +88,9 @@ impl Driver {
     pub(super) fn attach(&mut self, generation: Generation, adopted: &Adopted) {
         let Adopted { attempt, placement, counts, .. } = adopted;
         tracing::info!(target: EVENTS, job_id = %self.job.id, attempt = attempt.0, "tasks adopted");
+        if let Some(view) = &mut self.view {
+            view.divisible = Divisible::of_adopted(&self.run.graph);
+        }
         let slots = slots_of(placement);
         for worker in slots.keys() {
             self.open_channel(worker, generation, *attempt);
@@ -82,6 +98,7 @@ impl Driver {
         self.addresses = self.runner.workers.addresses();
         self.job.set_graph(Arc::clone(&self.run.graph));
         self.job.placed(slots, (generation, *attempt), *counts);
+        self.job.set_first_worker(placement.values().next());
     }
 
     fn open_channel(&mut self, worker: &WorkerId, generation: Generation, attempt: Attempt) {

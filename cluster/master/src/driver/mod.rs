@@ -15,7 +15,9 @@
 mod adoption;
 pub mod attempts;
 mod committer;
+mod cutting;
 mod deployment;
+mod division;
 mod leases;
 mod outboxes;
 mod positions;
@@ -325,7 +327,7 @@ impl Driver {
                 Effect::Start(worker, ..) => self.command(&worker, Command::Start),
                 Effect::TriggerCheckpoint(worker, _, _, trigger) => {
                     self.job.checkpoint_triggered(trigger.epoch, self.runner.node.clock.now_ms());
-                    let tick = self.view.as_mut().and_then(|it| it.trigger(trigger.epoch, manager));
+                    let tick = self.view.as_mut().and_then(|it| it.trigger(trigger, manager));
                     self.command(&worker, Command::Trigger(trigger, tick));
                 }
                 Effect::EndSources(worker, _, _, stages) => {
@@ -352,7 +354,7 @@ impl Driver {
                     self.view.iter().for_each(View::abandon);
                 }
                 Effect::ReportUnchanged(epoch) => {
-                    self.view.iter().for_each(View::unchanged);
+                    self.view.iter_mut().for_each(View::unchanged);
                     self.job.checkpoint_unchanged(epoch);
                 }
                 Effect::Report(state, failure) => self.enter(state, failure),

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::JobRunner;
 use super::adoption::adopt;
 use super::committer::Committer;
+use super::cutting::parts_of;
 use super::leases::first_splits;
 use super::outboxes::Outboxes;
 use super::sources::InitialSplits;
@@ -26,9 +27,6 @@ use super::view_plan::may_divide;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
 use crate::registry::job::Job;
-
-/// With this many splits per subtask, the load is even without subdividing any.
-const SPLITS_PER_SUBTASK: usize = 4;
 
 /// A job that is about to run.
 pub(super) struct Preparation {
@@ -275,10 +273,16 @@ impl Preparation {
             // With a watermark, the rows of a later part would wait in state until all earlier
             // parts are read.
             let is_ordered = spec.watermark.is_some() || self.graph.shows_order(stage.id);
-            let are_few = found.len() < SPLITS_PER_SUBTASK * stage.parallelism;
-            if are_few && !is_ordered && self.runner.workers.staying().len() > 1 {
-                let parts = found.into_iter().map(|split| source.cut(split, stage.parallelism));
-                found = futures::future::try_join_all(parts).await?.concat();
+            if !is_ordered && self.runner.workers.staying().len() > 1 {
+                let sizes: Vec<_> = found.iter().map(|split| source.split_bytes(split)).collect();
+                let cut = async |(split, parts)| {
+                    if parts > 1 { source.cut(split, parts).await } else { Ok(vec![split]) }
+                };
+                let parts = found.into_iter().zip(parts_of(&sizes, stage.parallelism)).map(cut);
+                let mut parts = futures::future::try_join_all(parts).await?;
+                // Each subtask gets one split in each round, so a round must have splits of one size.
+                parts.sort_by_key(Vec::len);
+                found = parts.concat();
             }
             splits.insert(stage.id, found.into_iter().map(SplitState::unread).collect());
         }

@@ -11,15 +11,19 @@ use std::time::Duration;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::Instant;
 use rainstorm_core::connector::Committable;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_jobs::{
     CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message, OperatorKey,
+    Trigger,
 };
 use rainstorm_relation::{ErrorChanges, Part, check_shares};
 use rainstorm_timeline::{Opener, Timeline, Timestamp, ViewCommit, ViewJob};
 use tokio::runtime::Handle;
 
+use super::division::Divisible;
 use super::view_plan::ViewPlan;
+use super::worker_channel::Tick;
 use crate::registry::job::Job;
 
 /// The shortest time between two copies that only let garbage be collected.
@@ -30,6 +34,7 @@ const SMALL_BYTES: usize = 64 << 10;
 /// The driver's state of a view.
 pub(super) struct View {
     pub(super) plan: Arc<ViewPlan>,
+    pub(super) divisible: Divisible,
     opener: Arc<Opener>,
     job: Arc<Job>,
     /// Set while the job is running.
@@ -52,7 +57,12 @@ pub(super) struct View {
 struct Triggered {
     epoch: Epoch,
     tick: Option<Timestamp>,
+    divided: Option<DividedTick>,
     is_restless: bool,
+    /// Whether it is a checkpoint of the running attempt.
+    is_current: bool,
+    /// Whether it has equaled the checkpoint before it.
+    is_unchanged: bool,
 }
 
 /// The committables of a view's checkpoint, which its manifest lacks.
@@ -83,6 +93,7 @@ impl View {
     pub(super) fn new(plan: ViewPlan, opener: &Arc<Opener>, job: &Arc<Job>) -> Self {
         Self {
             plan: Arc::new(plan),
+            divisible: Divisible::default(),
             opener: Arc::clone(opener),
             job: Arc::clone(job),
             attached: None,
@@ -98,6 +109,7 @@ impl View {
     /// Takes ticks while the job is running.
     pub(super) fn enter(&mut self, state: JobState) {
         (self.attached, self.due) = (None, None);
+        self.triggered.is_current = false;
         let Some(timeline) = self.opener.if_open().filter(|_| state == JobState::Running) else {
             return;
         };
@@ -118,17 +130,39 @@ impl View {
     }
 
     /// Notes that a checkpoint is triggered on a worker, and returns its tick.
-    pub(super) fn trigger(&mut self, epoch: Epoch, manager: &JobManager) -> Option<Timestamp> {
+    pub(super) fn trigger(&mut self, trigger: Trigger, manager: &JobManager) -> Option<Tick> {
+        let epoch = trigger.epoch;
         if self.triggered.epoch != epoch {
             // The last rows of a source that finishes from now on may follow the barrier.
             let is_restless = self.plan.has_timers || manager.has_unticked_source();
-            self.triggered = Triggered { epoch, tick: self.due.take(), is_restless };
+            let tick = self.due.take();
+            let divided = tick.and_then(|tick| self.division(tick, trigger.committed));
+            self.triggered = Triggered {
+                epoch,
+                tick,
+                divided,
+                is_restless,
+                is_current: true,
+                is_unchanged: false,
+            };
             self.triggered.tick.inspect(|tick| self.job.tick_begun(*tick));
             if let Some(warning) = self.attached.as_ref().and_then(|(_, job)| job.take_warning()) {
                 self.job.warn(warning);
             }
         }
-        self.triggered.tick
+        Some(Tick { at: self.triggered.tick?, divided: self.triggered.divided.clone() })
+    }
+
+    /// Returns how the next tick is divided. That needs all tasks to be at the same point.
+    fn division(&self, at: Timestamp, committed: Epoch) -> Option<DividedTick> {
+        let (timeline, _) = self.attached.as_ref()?;
+        let last = &self.triggered;
+        if !last.is_current {
+            let is_first = timeline.checkpoint(self.plan.relation.url()).is_none();
+            return self.divisible.first_tick().filter(|_| is_first);
+        }
+        let previous = last.tick.filter(|_| last.is_unchanged || committed == last.epoch)?;
+        self.divisible.later_tick(timeline, previous, at)
     }
 
     /// Gives up the tick of an aborted checkpoint.
@@ -140,7 +174,8 @@ impl View {
     }
 
     /// Completes the tick of a checkpoint that equals the last one.
-    pub(super) fn unchanged(&self) {
+    pub(super) fn unchanged(&mut self) {
+        self.triggered.is_unchanged = true;
         let Triggered { tick, is_restless, .. } = self.triggered;
         if let (Some((_, job)), Some(tick)) = (&self.attached, tick) {
             job.unchanged(tick, is_restless);

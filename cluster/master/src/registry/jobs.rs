@@ -300,16 +300,21 @@ impl Jobs {
         jobs
     }
 
-    /// Returns how many slots the other running jobs use on each worker.
+    /// Returns the [load](Job::load) that the other running jobs put on each worker.
     pub(crate) fn used_slots(&self, except: &Job) -> BTreeMap<WorkerId, usize> {
         let mut used = BTreeMap::new();
         for job in lock(&self.all).iter().filter(|job| !job.state().is_end() && job.id != except.id)
         {
-            for (worker, slots) in job.slots() {
+            for (worker, slots) in job.load() {
                 *used.entry(worker).or_default() += slots;
             }
         }
         used
+    }
+
+    /// Returns the jobs that have not ended.
+    pub(crate) fn active(&self) -> Vec<Arc<Job>> {
+        lock(&self.all).iter().filter(|job| !job.state().is_end()).cloned().collect()
     }
 
     /// Returns the jobs that run tasks on a worker.

@@ -11,6 +11,7 @@ use rainstorm_core::ErrorKind;
 use rainstorm_core::connector::timeline::Cursor;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_jobs::{Failure, JobState, Message, PlannedGraph};
+use rainstorm_master::nodes::balance::balance;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;
@@ -44,6 +45,7 @@ impl Rescaler {
     pub(crate) fn new(clock: &ClockRef, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (sender, slots) = watch::channel(usable_slots(workers));
         rainstorm_base::spawn(poll_slots(Arc::clone(clock), workers.clone(), sender));
+        rainstorm_base::spawn(balance(Arc::clone(clock), workers.clone(), Arc::downgrade(jobs)));
         Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs), slots }
     }
 

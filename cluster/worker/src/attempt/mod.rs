@@ -26,6 +26,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::memory::MemoryBudget;
@@ -268,11 +269,20 @@ impl Attempt {
     }
 
     /// Has the local sources emit a barrier, unless they already have. A view's barrier has a tick.
-    pub(crate) fn trigger(&self, trigger: Trigger, tick: Option<Timestamp>, time_ms: Option<i64>) {
+    pub(crate) fn trigger(
+        &self,
+        trigger: Trigger,
+        tick: Option<Timestamp>,
+        time_ms: Option<i64>,
+        divided: Option<DividedTick>,
+    ) {
         if self.last_epoch.fetch_max(trigger.epoch.0, SeqCst) >= trigger.epoch.0 {
             return;
         }
-        self.sources.checkpoint_triggered_at(trigger.epoch, tick, time_ms);
+        if let Err(error) = self.sources.check_next(trigger.committed, divided.as_ref()) {
+            return self.broken(error);
+        }
+        self.sources.divided_checkpoint_triggered(trigger.epoch, tick, time_ms, divided);
         // The reporter comes first: it counts finished tasks as having passed the barrier.
         let _ = self.reporter_events.send(ReporterEvent::Trigger(trigger));
         for commands in self.commands.values() {

@@ -32,7 +32,9 @@ impl proto::worker_server::Worker for Worker {
         &self,
         request: Request<proto::TriggerCheckpointRequest>,
     ) -> Reply<proto::TriggerCheckpointReply> {
-        Current::trigger_checkpoint(self, request).await
+        let request = current::convert(request.get_ref())
+            .map_err(|error| Status::internal(error.to_string()))?;
+        Current::trigger_checkpoint(self, Request::new(request)).await
     }
 
     async fn end_sources(

@@ -4,10 +4,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::connector::timeline::Timestamp;
-use rainstorm_core::{Epoch, Error, ErrorKind};
+use rainstorm_core::{Epoch, Error, ErrorKind, OperatorId};
 use rainstorm_jobs::Trigger;
-use rainstorm_proto::current::worker::{DeployRequest, worker_server};
+use rainstorm_proto::current::worker::{DeployRequest, TriggerCheckpointRequest, worker_server};
 use rainstorm_proto::worker as proto;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
@@ -79,7 +80,7 @@ impl worker_server::Worker for Worker {
 
     async fn trigger_checkpoint(
         &self,
-        request: Request<proto::TriggerCheckpointRequest>,
+        request: Request<TriggerCheckpointRequest>,
     ) -> Result<Response<proto::TriggerCheckpointReply>, Status> {
         let request = request.into_inner();
         let trigger = Trigger {
@@ -87,10 +88,15 @@ impl worker_server::Worker for Worker {
             committed: Epoch(request.committed),
             is_full: request.full,
         };
+        let divided = (!request.divided_sources.is_empty()).then(|| DividedTick {
+            sources: request.divided_sources.iter().copied().map(OperatorId).collect(),
+            previous: request.previous_tick.map(Timestamp),
+        });
         self.commanded(request.attempt.as_ref())?.trigger(
             trigger,
             request.tick.map(Timestamp),
             request.time_ms,
+            divided,
         );
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }

@@ -184,6 +184,13 @@ pub trait SourceReader: Send {
     #[doc(hidden)]
     fn tick(&mut self, _at: Timestamp) {}
 
+    /// Like [`tick`](Self::tick), but the reader returns only its share of the changes after `previous`.
+    /// The readers of all subtasks get this call.
+    #[doc(hidden)]
+    fn divided_tick(&mut self, _previous: Timestamp, at: Timestamp) {
+        self.tick(at);
+    }
+
     /// Returns the watermark after the rows returned so far, if it does not come from the rows.
     fn progress(&self) -> Option<TimestampMs> {
         None

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use async_trait::async_trait;
 use datafusion::physical_expr::PhysicalExprRef;
+use futures::StreamExt as _;
 use futures::stream::BoxStream;
 
+use super::share::Share;
 use super::timeline::Timestamp;
 use crate::Result;
 use crate::batch::Batch;
@@ -43,6 +45,20 @@ pub trait InputAtTick: Send + Sync {
 
     /// Reads its rows in any order. It may leave out those that fail `filter`, which cannot raise an error.
     fn scan(&self, filter: Option<&PhysicalExprRef>) -> BoxStream<'_, Result<Batch>>;
+
+    /// Like [`scan`](Self::scan), for one share of the rows. With the same filter, the shares have each row once.
+    #[doc(hidden)]
+    fn scan_share(
+        &self,
+        filter: Option<&PhysicalExprRef>,
+        share: Share,
+    ) -> BoxStream<'_, Result<Batch>> {
+        let select = move |batch: Result<Batch>| {
+            let batch = batch?;
+            share.select(&batch, &(0..batch.rows().num_columns()).collect::<Vec<_>>())
+        };
+        self.scan(filter).map(select).boxed()
+    }
 
     /// Returns at least the rows whose `columns` equal a row of `keys`, each as often as the relation has it.
     /// Returns `None` if no index is ready, or if a scan is cheaper.

@@ -57,7 +57,10 @@ pub mod options;
 pub mod outbox;
 mod positions;
 mod registry;
+#[doc(hidden)]
+pub mod share;
 mod shared;
+mod split_reader;
 #[doc(hidden)]
 pub mod timeline;
 #[doc(hidden)]
@@ -100,6 +103,7 @@ pub use registry::{
     reads_same_rows, register, sink, source, supplies_positions, validate,
 };
 pub use shared::{LOOKUPS_READY, RowAction, SharedTable};
+pub use split_reader::{Read, SplitReader};
 
 use self::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use crate::batch::Batch;
@@ -111,7 +115,7 @@ pub use crate::graph::request::keys::{
 };
 pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
-use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
+use crate::time::{ClockRef, TimestampMs, Watermark};
 use crate::{Epoch, Error, Generation, JobId, Result};
 
 /// A part of a source that is read independently, such as a file or a range of row numbers.
@@ -155,6 +159,12 @@ pub trait Source: Debug + Send + Sync {
         Ok(vec![split])
     }
 
+    /// Returns the size of an unread split, if it is known without reading.
+    #[doc(hidden)]
+    fn split_bytes(&self, _split: &Split) -> Option<u64> {
+        None
+    }
+
     /// Returns whether a pending read means that no rows exist yet, as for a pipe. For a file it
     /// only means that I/O is in progress.
     fn waits(&self) -> bool {
@@ -195,61 +205,6 @@ pub trait Source: Debug + Send + Sync {
     fn enumerator(&self) -> Option<Arc<dyn SplitEnumerator>> {
         None
     }
-}
-
-/// The result of [`SplitReader::read`].
-#[derive(Debug)]
-pub enum Read {
-    /// A batch of rows, ideally about 8192.
-    Rows(RecordBatch),
-    /// No rows are due before this time. Rate-limited sources return it instead of sleeping.
-    NotBefore(Instant),
-    /// The split is finished.
-    End,
-}
-
-/// Reads one split.
-#[async_trait]
-pub trait SplitReader: Send {
-    /// Returns the next rows. Must be cancel safe: if the future is dropped before it completes, no
-    /// rows are lost.
-    ///
-    /// # Errors
-    /// `MalformedRow`, `Storage` or `Io`.
-    async fn read(&mut self) -> Result<Read>;
-
-    /// Returns the details of the latest [`read`](Self::read). It is called once after each read,
-    /// also after the last.
-    fn take_details(&mut self) -> RowDetails {
-        RowDetails::default()
-    }
-
-    /// Returns the warnings about the input that was read since the last call. It is called after
-    /// each read.
-    fn take_notes(&mut self) -> InputNotes {
-        InputNotes::default()
-    }
-
-    /// Returns the position after the rows returned so far, in the format of [`Split::position`].
-    fn position(&self) -> String;
-
-    /// Returns the watermark after the rows returned so far, if the reader knows it independently
-    /// of their timestamps.
-    fn watermark(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    /// Returns whether the split joins several inputs, each with its own order of event times. Its
-    /// watermark then advances only when it ends.
-    fn joins_inputs(&self) -> bool {
-        false
-    }
-
-    /// Returns the number of malformed rows that were skipped since the split was opened.
-    fn skipped_rows(&self) -> u64;
-
-    /// Returns the estimated memory held between reads, in bytes.
-    fn memory_bytes(&self) -> usize;
 }
 
 /// Describes output that a writer has prepared and the committer will publish, in the connector's

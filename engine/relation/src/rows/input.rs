@@ -9,6 +9,7 @@ use arrow::datatypes::SchemaRef;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::connector::share::Share;
 use rainstorm_core::{Error, Result};
 
 use super::columns::{self, conform_batch, count_retractions, union};
@@ -115,6 +116,20 @@ impl Input {
             let batches = self.read(&union(columns, &selector.columns));
             let (selector, columns) = (selector.clone(), Arc::clone(columns));
             batches.map(move |batch| conform_batch(&selector.apply(&batch?)?, &columns)).boxed()
+        };
+        Self { is_masked, ..Self::new(counts, open) }
+    }
+
+    /// Keeps the rows whose values in the columns `keys` belong to a share.
+    pub(crate) fn share(self, share: Share, keys: SchemaRef) -> Self {
+        let (counts, is_masked) = (self.counts, self.is_masked);
+        let open = move |columns: &SchemaRef| -> Batches {
+            let batches = self.read(&union(&keys, columns));
+            let positions: Vec<_> = (0..keys.fields().len()).collect();
+            let columns = Arc::clone(columns);
+            batches
+                .map(move |batch| conform_batch(&share.select(&batch?, &positions)?, &columns))
+                .boxed()
         };
         Self { is_masked, ..Self::new(counts, open) }
     }

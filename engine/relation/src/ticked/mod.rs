@@ -18,7 +18,7 @@ use rainstorm_core::connector::{
 use rainstorm_core::{Error, Result};
 
 use self::position::{Share, TickPosition, fingerprint};
-pub use self::position::{check_shares, into_shares, split_on_timeline};
+pub use self::position::{check_shares, into_shares, reshared, split_on_timeline};
 use super::client::{Reply, TimelineLink};
 use super::following::{Reading, Scan};
 use super::indexed::IndexedRelation;
@@ -57,6 +57,7 @@ impl SplitEnumerator for TickedSource {
             filter: None,
             positions: Vec::new(),
             due: None,
+            previous: None,
             request: None,
             reading: None,
             has_ticked: false,
@@ -81,6 +82,8 @@ struct TickedReader {
     positions: Vec<TickPosition>,
     /// The tick that it has yet to begin.
     due: Option<Timestamp>,
+    /// The tick before it, if it is divided.
+    previous: Option<Timestamp>,
     /// The request of the present tick, and then its reply.
     request: Option<BoxFuture<'static, Result<TickRows>>>,
     reading: Option<TickRows>,
@@ -96,14 +99,19 @@ impl TickedReader {
 
     /// Asks for what the reader lacks at a tick.
     fn ask(&self, tick: Timestamp) -> BoxFuture<'static, Result<TickRows>> {
-        let request = self.scan.request(self.asking().and_then(|position| position.changed), tick);
+        let after = self.asking().and_then(|position| position.changed).or(self.previous);
+        let request = self.scan.request(after, tick);
+        let own = self.previous.and(self.positions.first()).and_then(|position| position.share);
         let (scan, link, filter) = (Arc::clone(&self.scan), self.link.clone(), self.filter.clone());
         let shares: Vec<Share> =
             self.positions.iter().filter_map(|position| position.share).collect();
         let rows = async move {
             let snapshot = match link.0.call(request).await? {
                 Reply::Snapshot(snapshot) => snapshot,
-                changes => return Ok((scan.begin(changes)?, None)),
+                changes => match own {
+                    Some(own) => return Ok((scan.begin_share(changes, own.into())?, None)),
+                    None => return Ok((scan.begin(changes)?, None)),
+                },
             };
             let count = shares.first().map_or(1, |share| share.of);
             let mut own = Vec::new();
@@ -185,6 +193,15 @@ impl SourceReader for TickedReader {
     fn tick(&mut self, at: Timestamp) {
         self.due = self.asking().map(|_| at);
         self.has_ticked |= self.due.is_none();
+        self.previous = None;
+    }
+
+    fn divided_tick(&mut self, previous: Timestamp, at: Timestamp) {
+        self.tick(at);
+        // The master divides a tick only if each subtask has one share.
+        if self.positions.iter().any(|position| position.share.is_some()) {
+            (self.due, self.previous) = (Some(at), Some(previous));
+        }
     }
 
     fn memory_bytes(&self) -> usize {

@@ -1,11 +1,11 @@
 //! The splits of a ticked source, and their positions.
 //!
 //! A source has one split, unless its first rows are divided into *shares*. Each share is then a split, and
-//! only the first follows the later changes.
+//! only the first follows the later changes, except at a divided tick.
 
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::timeline::Timestamp;
-use rainstorm_core::connector::{Split, SplitState};
+use rainstorm_core::connector::{Split, SplitState, share};
 use rainstorm_core::graph::hash_of;
 use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,12 @@ pub(super) struct Share {
     pub(super) of: usize,
     /// The [fingerprint] of the snapshot that has been read.
     pub(super) snapshot: Option<u64>,
+}
+
+impl From<Share> for share::Share {
+    fn from(Share { number, of, .. }: Share) -> Self {
+        Self { number, of }
+    }
 }
 
 impl TickPosition {
@@ -90,6 +96,22 @@ pub fn into_shares(split: Split, subtasks: usize) -> Result<Vec<Split>> {
         Split { id: format!("{} #{number}", split.id), position }
     };
     Ok((0..subtasks).map(share).collect())
+}
+
+/// Returns one share for each subtask, given all splits of a ticked source. It returns `None` if there are
+/// that many already, or if the first rows have yet to be read.
+#[must_use]
+pub fn reshared(table: &str, splits: &[SplitState], subtasks: usize) -> Option<Vec<SplitState>> {
+    let follows = |state: &SplitState| {
+        TickPosition::of(&state.split).ok().filter(TickPosition::follows_changes)
+    };
+    let (state, first) = splits.iter().find_map(|state| Some((state, follows(state)?)))?;
+    let position = TickPosition::new(Some(first.changed?), false).print();
+    if splits.len() == subtasks || splits.iter().any(|state| state.finished) {
+        return None;
+    }
+    let shares = into_shares(Split { id: table.to_owned(), position }, subtasks).ok()?;
+    Some(shares.into_iter().map(|split| SplitState { split, ..state.clone() }).collect())
 }
 
 /// Checks that all shares of a ticked source come from one snapshot. They may not if the leader has changed

@@ -8,6 +8,7 @@ use datafusion::logical_expr::{Distinct, LogicalPlan};
 use rainstorm_catalog::{CatalogTable, ROW_ID, TableDefinition, stored_sink_of};
 use rainstorm_core::connector::timeline::{Definition, ManagedSink};
 use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget};
+use rainstorm_core::semantics::SemanticsVersion;
 
 use super::upsert::is_in_key_order;
 use crate::lower::Lowering;
@@ -36,7 +37,7 @@ impl Lowering<'_> {
         self.add_view_sink(nodes, table, changelog, has_upserts)
     }
 
-    /// Adds the one writer of a view.
+    /// Adds the writers of a view. Rows with weights may be written in any order, so each subtask writes its own.
     pub(super) fn add_view_sink(
         &mut self,
         from: Vec<FlowId>,
@@ -56,8 +57,13 @@ impl Lowering<'_> {
         }
         let upsert_key = Some(relation.key.clone()).filter(|key| !key.is_empty());
         let spec = SinkSpec { schema: Arc::clone(&relation.schema), changelog, upsert_key, ..spec };
+        let tasks = from.iter().map(|node| self.flow.node(*node).parallelism).max().unwrap_or(1);
         let port = Port { from, distribution: Distribution::Forward };
-        let (port, parallelism) = self.writers_of(table, port, 1)?;
+        let (mut port, mut parallelism) = self.writers_of(table, port, 1)?;
+        // The table of a view has the option 'sink.parallelism' = '1', unless its definition sets another.
+        if !has_upserts && self.version >= SemanticsVersion::V5 && parallelism == 1 {
+            (port.distribution, parallelism) = (Distribution::Forward, tasks);
+        }
         self.add_sink(spec, port, parallelism);
         Ok(())
     }

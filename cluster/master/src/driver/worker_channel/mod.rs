@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rainstorm_base::time::ClockRef;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
-use rainstorm_proto::current::worker::DeployRequest;
 use rainstorm_proto::current::worker::worker_client::WorkerClient;
+use rainstorm_proto::current::worker::{DeployRequest, TriggerCheckpointRequest};
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::notices_client::NoticesClient;
 use rainstorm_proto::worker::results_event::Event;
 use rainstorm_proto::worker::{
     CancelRequest, CheckpointCommittedRequest, EndSourcesRequest, ResultsEvent, ResultsRequest,
-    StartRequest, TriggerCheckpointRequest,
+    StartRequest,
 };
 use rainstorm_timeline::Timestamp;
 use tokio::sync::mpsc;
@@ -36,13 +37,20 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 /// unresponsive worker would never end the stream.
 type Forwarding = AbortOnDropHandle<Result<(), Status>>;
 
+/// The tick of a view's checkpoint.
+#[derive(Debug, Clone)]
+pub(crate) struct Tick {
+    pub(crate) at: Timestamp,
+    pub(crate) divided: Option<DividedTick>,
+}
+
 /// A command for a worker.
 pub(crate) enum Command {
     /// The flag says whether a subtask on that worker sends rows to the client.
     Deploy(Box<DeployRequest>, bool),
     Start,
     /// A view may have a tick.
-    Trigger(Trigger, Option<Timestamp>),
+    Trigger(Trigger, Option<Tick>),
     Committed {
         epoch: Epoch,
         is_last: bool,
@@ -189,7 +197,9 @@ impl WorkerChannel {
         self.client()?.start(with_timeout(StartRequest { attempt })).await.map(drop)
     }
 
-    async fn trigger(&mut self, trigger: Trigger, tick: Option<Timestamp>) -> Result<(), Status> {
+    async fn trigger(&mut self, trigger: Trigger, tick: Option<Tick>) -> Result<(), Status> {
+        let divided = tick.as_ref().and_then(|tick| tick.divided.as_ref());
+        let tick = tick.as_ref().map(|tick| tick.at);
         let Trigger { epoch, committed, is_full: full } = trigger;
         let attempt = Some(self.wire_attempt());
         let now = self.clock.now_ms();
@@ -200,6 +210,8 @@ impl WorkerChannel {
             full,
             tick: tick.map(|tick| tick.0),
             time_ms: tick.and_then(|tick| tick.lead(now)).map(|_| now),
+            divided_sources: divided.iter().flat_map(|tick| &tick.sources).map(|id| id.0).collect(),
+            previous_tick: divided.and_then(|tick| tick.previous).map(|tick| tick.0),
         };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
     }

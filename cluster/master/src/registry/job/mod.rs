@@ -5,6 +5,7 @@ mod description;
 mod event_time;
 mod freshness;
 mod input_warnings;
+mod load;
 mod obstacles;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -116,6 +117,7 @@ struct JobStatus {
     late_row_warnings: LateRowWarnings,
     untimed_row_warnings: LateRowWarnings,
     event_time: event_time::EventTimes,
+    load: load::Load,
 }
 
 impl JobStatus {

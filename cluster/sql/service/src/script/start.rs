@@ -55,6 +55,9 @@ impl ScriptRun {
         }
         if config.durable && self.replan_inputs.adapts {
             rainstorm_base::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
+            if self.is_view {
+                job.allow_moves();
+            }
         }
         let run = JobRun {
             is_named: self.named && config.durable,

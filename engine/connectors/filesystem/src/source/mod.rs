@@ -241,6 +241,10 @@ impl Source for FilesystemSource {
             .await
     }
 
+    fn split_bytes(&self, split: &Split) -> Option<u64> {
+        Some(Position::parse(&split.position).ok()?.file?.bytes())
+    }
+
     async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
         if self.options.format != Format::Parquet || !self.bounded() {
             return Ok(vec![split]);

@@ -60,6 +60,12 @@ pub struct Version {
     modified: String,
 }
 
+impl Version {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
 impl Position {
     /// Returns the position at the start of a file.
     pub fn begin(file: &ObjectMeta) -> Self {

@@ -29,11 +29,13 @@ impl Running {
         let Some((join, ticks)) = self.delta_join.as_ref().zip(self.ticks.as_ref()) else {
             return Ok(());
         };
-        let triggered = *ticks.borrow();
+        let triggered = ticks.borrow().clone();
         let Some(at) = triggered.tick.filter(|_| triggered.epoch == epoch) else { return Ok(()) };
         let metrics = Arc::clone(&self.metrics);
         let count = Box::new(move |batch: &Batch| metrics.inlet.output.count(batch));
-        let tick = join.advance(at, count).await?;
+        let Some(tick) = join.advance(at, triggered.divided.as_deref(), count).await? else {
+            return Ok(());
+        };
         let (meter, mut changes) = (self.chain.meters().swap_remove(0), tick.changes());
         while let Some(batch) = meter.time_polls(changes.try_next()).await? {
             meter.output.count(&batch);

@@ -2,7 +2,7 @@
 
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
-use rainstorm_core::graph::Stage;
+use rainstorm_core::graph::{LocalGroupAggregateSpec, Stage};
 
 use super::Running;
 use crate::operator::OperatorContext;
@@ -31,7 +31,9 @@ impl Running {
                     self.inject(index + 1, 0, repeater.results_in(&piece)?).await?;
                 }
                 for input in &takeover.inputs {
-                    let rows = rows_in(&piece, input, &node.inputs[input.port])?;
+                    let schema = &node.inputs[input.port];
+                    let plain = LocalGroupAggregateSpec::input_of(schema);
+                    let rows = rows_in(&piece, input, plain.as_ref().unwrap_or(schema))?;
                     self.inject(index, input.port, rows).await?;
                 }
             }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_core::Error;
 use rainstorm_core::connector::SourceReader;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
 use rainstorm_core::graph::{JobGraph, SourceSpec};
 use rainstorm_core::semantics::SemanticsVersion;
@@ -129,12 +131,40 @@ impl LocalSources {
         tick: Option<Timestamp>,
         time_ms: Option<i64>,
     ) {
+        self.divided_checkpoint_triggered(epoch, tick, time_ms, None);
+    }
+
+    /// Like [`checkpoint_triggered_at`](Self::checkpoint_triggered_at), for a tick that may be divided.
+    #[doc(hidden)]
+    pub fn divided_checkpoint_triggered(
+        &self,
+        epoch: Epoch,
+        tick: Option<Timestamp>,
+        time_ms: Option<i64>,
+        divided: Option<DividedTick>,
+    ) {
         let time_ms = time_ms.or(tick.map(Timestamp::ms));
         self.triggered.send_modify(|newest| {
             if epoch > newest.epoch {
-                *newest = Triggered { epoch, tick, time_ms };
+                *newest = Triggered { epoch, tick, time_ms, divided: divided.map(Arc::new) };
             }
         });
+    }
+
+    /// Checks that the tasks can continue with another checkpoint, given the newest committed one.
+    ///
+    /// # Errors
+    /// A transient one if a divided tick has been given up, because some subtasks may have done their shares.
+    #[doc(hidden)]
+    pub fn check_next(&self, committed: Epoch, divided: Option<&DividedTick>) -> Result<()> {
+        let last = self.triggered.borrow();
+        let repeats_first =
+            last.tick.is_some() && divided.is_some_and(|tick| tick.previous.is_none());
+        if repeats_first || last.divided.is_some() && committed < last.epoch {
+            let message = "an update of the view has been interrupted, and starts again".to_owned();
+            return Err(Error::External { message, is_transient: true });
+        }
+        Ok(())
     }
 
     /// Returns whether the job has a ticked source, in any process.

@@ -1,22 +1,28 @@
 //! The ticks of a view, as its tasks learn of them.
 
+use std::sync::Arc;
+
 use rainstorm_core::Epoch;
+use rainstorm_core::OperatorId;
 use rainstorm_core::connector::SourceReader;
+use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::connector::timeline::Timestamp;
 use tokio::sync::watch;
 
 /// The newest checkpoint that has been triggered in this process. One checkpoint is in progress at a
 /// time, so the earlier ones have been completed or given up.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Triggered {
     pub(crate) epoch: Epoch,
     pub(crate) tick: Option<Timestamp>,
     /// The time that time predicates see at that tick.
     pub(crate) time_ms: Option<i64>,
+    pub(crate) divided: Option<Arc<DividedTick>>,
 }
 
 /// The progress of a ticked source.
 pub(super) struct Ticks {
+    source: OperatorId,
     triggered: watch::Receiver<Triggered>,
     /// The checkpoint whose barrier is next, or was the last.
     epoch: Epoch,
@@ -25,8 +31,8 @@ pub(super) struct Ticks {
 }
 
 impl Ticks {
-    pub(super) fn new(triggered: watch::Receiver<Triggered>) -> Self {
-        Self { triggered, epoch: Epoch::default(), has_ticked: false, is_caught_up: false }
+    pub(super) fn new(source: OperatorId, triggered: watch::Receiver<Triggered>) -> Self {
+        Self { source, triggered, epoch: Epoch::default(), has_ticked: false, is_caught_up: false }
     }
 
     /// Gives the reader the tick of the next barrier, once. `reader` is `None` if it has no split.
@@ -39,9 +45,14 @@ impl Ticks {
         if std::mem::replace(&mut self.epoch, epoch) == epoch {
             return true;
         }
-        let newest = *self.triggered.borrow();
+        let newest = self.triggered.borrow().clone();
         if let Some((reader, tick)) = reader.zip(newest.tick).filter(|_| newest.epoch == epoch) {
-            reader.tick(tick);
+            let divided =
+                newest.divided.as_ref().filter(|tick| tick.sources.contains(&self.source));
+            match divided.and_then(|tick| tick.previous) {
+                Some(previous) => reader.divided_tick(previous, tick),
+                None => reader.tick(tick),
+            }
             self.has_ticked = true;
         }
         newest.epoch <= epoch

@@ -59,7 +59,11 @@ impl Tick {
             let rows = if let Some(found) = found {
                 stream::iter(found.rows).map(Batch::insert).map(Ok).boxed()
             } else {
-                let scanned = self.counted(input.scan(filter.filter(|_| undo.is_none())));
+                let filter = filter.filter(|_| undo.is_none());
+                let scanned = self.counted(match self.scanned_share(index) {
+                    Some(share) => input.scan_share(filter, share),
+                    None => input.scan(filter),
+                });
                 let select = move |batch: Result<Batch>| match &wanted {
                     Some(wanted) => wanted.candidates(&batch?),
                     None => batch,

@@ -220,9 +220,10 @@ impl Tick {
             let keys =
                 Keys::new(side.keys(), set.values(&(0..set.len as u32).collect::<Vec<_>>())?);
             let columns = side.keys().to_vec();
-            // A lookup may return further rows, which must not count in two ranges.
+            // A lookup may return further rows, which must not count in two ranges or shares.
             let select = move |batch: Result<Batch>| range.select(batch?, &columns);
-            let rows = self.rows(node, version, Some(keys)).map(select).boxed();
+            let rows =
+                self.own_rows(node, self.rows(node, version, Some(keys))).map(select).boxed();
             Ok(expand(self.chunks(side.clone(), rows), move |chunk| {
                 Ok(later(self.rematched_chunk(chunk, changed)))
             }))

@@ -3,6 +3,7 @@
 //!
 //! - `positions`: its only state
 //! - `terms`: the result of the tree, and its changes
+//! - `shares`: divides a tick among subtasks
 //! - `net`: cancels the changes of a side that do not affect a join
 //! - `lookup`: chooses where a lookup begins
 //! - `matches`: finds out which rows have any match
@@ -15,6 +16,7 @@ mod lookup;
 mod matches;
 mod net;
 mod positions;
+mod shares;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::indexed::{IndexedInput, InputAtTick};
+use rainstorm_core::connector::share::{DividedTick, Share};
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::connector::{self, ConnectorContext};
 use rainstorm_core::delta_join::DeltaJoin as Plan;
@@ -34,6 +37,7 @@ use rainstorm_core::{Error, Result};
 use self::lookup::Keys;
 use self::net::NetChanges;
 use self::positions::Positions;
+use self::shares::Division;
 use crate::operator::{Operator, OperatorContext};
 
 /// The name under which it holds memory.
@@ -71,6 +75,7 @@ pub(crate) struct Tick {
     memory: Arc<MemoryBudget>,
     chunk_bytes: usize,
     net_changes: NetChanges,
+    division: Division,
     /// Is told of each batch of changes and of each scanned batch.
     count: Box<dyn Fn(&Batch) + Send + Sync>,
 }
@@ -105,7 +110,7 @@ impl DeltaJoin {
         let limit = memory.limit_bytes().min(ProcessBudget::global().limit_bytes());
         Self {
             plan: Arc::new(plan),
-            positions: Positions::new(inputs.len()),
+            positions: Positions::new(inputs.len(), context.subtask == 0),
             inputs,
             context: context.clone(),
             memory: Arc::clone(memory),
@@ -119,23 +124,34 @@ impl DeltaJoin {
     }
 
     /// Moves the inputs to a tick. The task must emit all [its changes](Tick::changes) before the next
-    /// snapshot.
+    /// snapshot. Returns `None` if this subtask has no share of the tick.
     ///
     /// # Errors
     /// Those of the inputs.
     pub(crate) async fn advance(
         &self,
         tick: Timestamp,
+        divided: Option<&DividedTick>,
         count: Box<dyn Fn(&Batch) + Send + Sync>,
-    ) -> Result<Tick> {
-        let before = self.positions.get();
+    ) -> Result<Option<Tick>> {
+        let OperatorContext { subtask, parallelism, .. } = self.context;
+        let mut before = self.positions.get();
+        // A join that has inherited its positions is not new at the first tick of its view.
+        let divided = divided.filter(|divided| {
+            self.plan.inputs.iter().any(|source| divided.sources.contains(&source.id))
+                && (divided.previous.is_some() || before.is_none())
+        });
+        if subtask > 0 {
+            let Some(divided) = divided else { return Ok(None) };
+            before = divided.previous.map(|previous| vec![previous; self.inputs.len()]);
+        }
         let mut requests = Vec::with_capacity(self.inputs.len());
         for (index, input) in self.inputs.iter().enumerate() {
             requests.push(input.advance(before.as_ref().map(|all| all[index]), tick));
         }
         let inputs = futures::future::try_join_all(requests).await?;
         self.positions.set(inputs.iter().map(|input| input.changed()).collect());
-        Ok(Tick {
+        let mut tick = Tick {
             plan: Arc::clone(&self.plan),
             inputs,
             is_first: before.is_none(),
@@ -143,8 +159,13 @@ impl DeltaJoin {
             memory: Arc::clone(&self.memory),
             chunk_bytes: self.chunk_bytes,
             net_changes: NetChanges::default(),
+            division: Division::Whole,
             count,
-        })
+        };
+        if divided.is_some() && parallelism > 1 {
+            tick.division = tick.divide(Share { number: subtask, of: parallelism })?;
+        }
+        Ok((subtask == 0 || tick.division != Division::Whole).then_some(tick))
     }
 }
 

@@ -36,7 +36,7 @@ impl Tick {
                 return Ok(replay(batches).boxed());
             }
             let mut memory = self.memory.hold(MEMORY_HOLDER, 0)?;
-            let mut changes = self.changes_of(node);
+            let mut changes = self.own_rows(node, self.changes_of(node));
             let (mut batches, mut bytes) = (Vec::new(), 0);
             while let Some(batch) = changes.try_next().await? {
                 bytes += batch.memory_bytes();

@@ -19,16 +19,17 @@ const VERSION: u16 = 1;
 /// The timestamp of the last change that a delta join has of each input. Clones share the values.
 ///
 /// State: the list `positions`, version 1, with one row for each input from left to right. It is absent
-/// before the first tick. Runs as a single subtask.
+/// before the first tick. Only the first subtask writes it.
 #[derive(Debug, Clone)]
 pub(super) struct Positions {
     inputs: usize,
+    is_saved: bool,
     changed: Arc<Mutex<Option<Vec<Timestamp>>>>,
 }
 
 impl Positions {
-    pub(super) fn new(inputs: usize) -> Self {
-        Self { inputs, changed: Arc::default() }
+    pub(super) fn new(inputs: usize, is_saved: bool) -> Self {
+        Self { inputs, is_saved, changed: Arc::default() }
     }
 
     pub(super) fn get(&self) -> Option<Vec<Timestamp>> {
@@ -46,7 +47,7 @@ impl Operator for Positions {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        let Some(changed) = self.get() else { return Ok(()) };
+        let Some(changed) = self.get().filter(|_| self.is_saved) else { return Ok(()) };
         let changed = UInt64Array::from_iter_values(changed.iter().map(|timestamp| timestamp.0));
         let rows = RecordBatch::try_from_iter([("changed", Arc::new(changed) as ArrayRef)])
             .map_err(|error| Error::compute("write the positions of a join", error))?;

@@ -115,7 +115,7 @@ impl Tick {
         })
     }
 
-    fn has_changes(&self, node: &DeltaNode) -> bool {
+    pub(super) fn has_changes(&self, node: &DeltaNode) -> bool {
         match node {
             DeltaNode::Input(index) => self.inputs[*index].has_changes(),
             DeltaNode::Operator(_, ports) => ports.iter().any(|port| self.has_changes(port)),

@@ -108,7 +108,7 @@ impl EnumeratedDriver {
             schedule: Schedule::new(subtask.idle_timeout, spec.limit, clock.instant()),
             finished,
             ends_after: enumerator.bounded().then_some(subtask.stays_open.unwrap_or_default()),
-            ticks: enumerator.is_ticked().then(|| Ticks::new(sources.triggers())),
+            ticks: enumerator.is_ticked().then(|| Ticks::new(spec.id, sources.triggers())),
             discovery: Discovery::new(enumerator, known, id.subtask, parallelism),
             member: sources.alignment().member(id),
             commits: sources.commits(),
