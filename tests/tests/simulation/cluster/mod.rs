@@ -1,4 +1,4 @@
-//! A leader and two workers, and the faults that strike them.
+//! A leader and one to four workers, and the faults that strike them.
 //!
 //! A failover starts a new master, because a master that does not lead only takes part in Raft.
 
@@ -24,7 +24,7 @@ use self::node::{Node, route_to_leader};
 use crate::settings::Mistake;
 use crate::world::{Scheduler, Store, World};
 
-const WORKERS: [&str; 2] = ["worker-1", "worker-2"];
+const WORKERS: [&str; 4] = ["worker-1", "worker-2", "worker-3", "worker-4"];
 const SLOTS: usize = 2;
 /// The simulated time after which waiting for the cluster fails the run.
 const PATIENCE: Duration = Duration::from_mins(3);
@@ -38,17 +38,20 @@ pub(crate) enum Fault {
     DeposeLeader,
     KillWorker,
     FreezeWorker,
+    /// A worker joins, or one leaves for good.
+    ResizeCluster,
     CutConnections,
     /// The store and the source's database are slow, and fail some calls.
     Outage,
 }
 
-pub(crate) const FAULTS: [(Fault, usize); 7] = [
+pub(crate) const FAULTS: [(Fault, usize); 8] = [
     (Fault::KillLeader, 3),
     (Fault::FreezeLeader, 3),
     (Fault::DeposeLeader, 1),
     (Fault::KillWorker, 2),
     (Fault::FreezeWorker, 1),
+    (Fault::ResizeCluster, 2),
     (Fault::CutConnections, 2),
     (Fault::Outage, 3),
 ];
@@ -61,6 +64,8 @@ pub(crate) struct Cluster {
     /// The process of the clients.
     pub(crate) clients: Handle,
     term: u64,
+    /// How many of the `WORKERS` are members.
+    workers: usize,
     /// The number of nodes that have been started, which serves as their incarnation.
     starts: u64,
     /// Dropping it tells the leader that it has lost its term.
@@ -76,6 +81,7 @@ impl Cluster {
             store: Store::new(world),
             members: Arc::default(),
             term: 0,
+            workers: world.pick(&[1, 2, 2, 3]).expect("a number"),
             starts: 0,
             leadership: None,
         };
@@ -115,7 +121,7 @@ impl Cluster {
     pub(crate) fn inject(&mut self, fault: Fault) {
         self.world.trace("fault", format_args!("{fault:?}"));
         let leader = self.leader();
-        let worker = self.world.pick(&WORKERS).expect("there are workers");
+        let worker = self.world.pick(self.workers()).expect("there are workers");
         match fault {
             Fault::KillLeader => {
                 self.scheduler.kill(&leader);
@@ -152,6 +158,7 @@ impl Cluster {
                 self.scheduler.set_frozen(worker, false);
                 self.members.announce(&Event::Reachable(NodeId::new(worker)));
             }
+            Fault::ResizeCluster => self.resize(),
             Fault::CutConnections => self.world.network.cut_connections(self.world),
             Fault::Outage => {
                 self.world.has_outage.store(true, Relaxed);
@@ -166,7 +173,7 @@ impl Cluster {
     pub(crate) fn restore(&mut self, backup: Store) {
         self.world.trace("fault", "Restore");
         self.remove(&self.leader());
-        for worker in WORKERS {
+        for worker in self.workers() {
             self.remove(worker);
         }
         self.store = backup.clone();
@@ -191,12 +198,27 @@ impl Cluster {
         self.remove(leader);
     }
 
+    fn resize(&mut self) {
+        if self.workers == 1 || self.workers < WORKERS.len() && self.world.chance(0.5) {
+            self.start_worker(WORKERS[self.workers]);
+            self.workers += 1;
+        } else {
+            self.workers -= 1;
+            self.scheduler.kill(WORKERS[self.workers]);
+            self.members.announce(&Event::Left(NodeId::new(WORKERS[self.workers])));
+        }
+    }
+
+    fn workers(&self) -> &'static [&'static str] {
+        &WORKERS[..self.workers]
+    }
+
     fn leader(&self) -> String {
         format!("master-{}", self.term)
     }
 
     fn start_nodes(&mut self) {
-        for worker in WORKERS {
+        for worker in self.workers() {
             self.start_worker(worker);
         }
         self.elect();

@@ -1,0 +1,54 @@
+"""The subtasks of views divide large changes, while workers join and leave. SEED repeats a run."""
+
+import random
+from collections import Counter
+from contextlib import closing
+
+import pytest
+from database import Database, Session
+from schedule import SEED
+
+ROWS = 20_000
+QUERIES = [
+    "SELECT id, v + 1 AS v FROM a WHERE v % 7 > 0",
+    "SELECT k % 3 AS k, SUM(v) AS s, AVG(v * 0.5) AS m, COUNT(*) AS c FROM a GROUP BY k % 3",
+    "SELECT a.id, b.v FROM a JOIN b ON a.k = b.id",
+    "SELECT a.id, b.id AS other FROM a FULL JOIN b ON a.k = b.id AND a.v < b.v",
+    "SELECT id FROM b WHERE NOT EXISTS (SELECT 1 FROM a WHERE a.k = b.id AND a.v > 90)",
+    """SELECT c.v, MAX(a.v) AS top, COUNT(*) AS n
+    FROM a JOIN b ON a.k = b.id LEFT JOIN b c ON c.id = b.k GROUP BY c.v""",
+]
+
+
+def change(pick):
+    """Returns a transaction that changes all rows, some or one of each table."""
+    some = ["TRUE", f"id % 9 = {pick.randrange(9)}", f"id = {pick.randrange(1000)}"]
+    values = [f"v = (v * 3 + {pick.randrange(9)}) % 100", "k = (k + v) % 2500"]
+    updates = [f"UPDATE {it} SET {pick.choice(values)} WHERE {pick.choice(some)}" for it in "ab"]
+    delete = f"DELETE FROM {pick.choice('ab')} WHERE id % 29 = {pick.randrange(29)}"
+    return f"BEGIN; {'; '.join(updates)}; {delete}; COMMIT"
+
+
+@pytest.mark.long
+def test_views_equal_their_queries_on_a_changing_number_of_workers(rainstorm):
+    pick = random.Random(SEED)
+    database = Database(rainstorm, workers=3)
+    with closing(Session(database)) as session:
+        for table, rows in (("a", ROWS), ("b", ROWS // 10)):
+            session.insist(f"""CREATE TABLE {table} (id BIGINT PRIMARY KEY, k BIGINT, v BIGINT);
+                INSERT INTO {table} SELECT n, n * 7 % 2500, n % 100
+                FROM generate_series(1, {rows}) AS g (n)""")
+        for number, query in enumerate(QUERIES):
+            session.insist(f"""SET 'parallelism.default' = '{pick.randint(2, 4)}';
+                CREATE MATERIALIZED VIEW v{number} AS {query}""")
+        leaving = pick.sample(database.workers, pick.randint(1, 2))
+        for step in (None, rainstorm.kill_node, rainstorm.start_node):
+            session.insist("UPDATE a SET v = (v + 1) % 100")
+            for worker in leaving if step else ():
+                step(worker)
+            for _ in range(2):
+                session.insist(change(pick))
+                session.insist("FLUSH")
+            for number, query in enumerate(QUERIES):
+                found = Counter(session.insist(f"SELECT * FROM v{number}"))
+                assert found == Counter(session.insist(query)), query
