@@ -77,3 +77,12 @@ OF_LARGE_GROUPS = {
     "days": "SELECT count(*) AS days FROM t, generate_series("
     "current_date - INTERVAL '2' DAY, current_date, INTERVAL '1' DAY) AS days(day)",
 }
+
+DIVIDED = {
+    "extremes": "SELECT max(n) AS most, count(DISTINCT n) AS ns FROM t",
+    "top": "SELECT id, n FROM t ORDER BY n DESC LIMIT 3",
+    "frames": "SELECT sum(s) AS s FROM (SELECT sum(n::float8) OVER "
+    "(ORDER BY id RANGE BETWEEN 5 PRECEDING AND CURRENT ROW) AS s FROM t) AS u",
+    "joined": "SELECT count(*) AS c, sum(u.m) AS s FROM t JOIN u ON u.k = t.n",
+    "copied": "SELECT id FROM t WHERE n > 290",
+}

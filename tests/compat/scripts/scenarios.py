@@ -751,6 +751,23 @@ class LargeGroups(CorrectedViews):
         return [["sql", "-c", "DELETE FROM t WHERE id IN (7, 298, 300); FLUSH"]]
 
 
+class DividedViews(LargeGroups):
+    """Views with divided groups, and changes that two subtasks have shared."""
+
+    views = running_views.DIVIDED
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        views = [f"CREATE MATERIALIZED VIEW {name} AS {text};" for name, text in self.views.items()]
+        cluster.sql(f"""{PostgresDialect.dialect}
+            SET 'parallelism.default' = '2'; SET 'table.optimizer.divide-groups' = 'always';
+            CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE u (k int, m int);
+            INSERT INTO t SELECT n, n FROM generate_series(1, 300) AS n;
+            INSERT INTO u SELECT n, n % 7 FROM generate_series(1, 500) AS n;
+            {"".join(views)}
+            UPDATE t SET n = n + 1 WHERE id > 100; FLUSH;
+            UPDATE t SET n = 400 WHERE id = 7; FLUSH""")
+
+
 class Pipeline(Scenario):
     """A replaced view, dependents that lack its replacement, a draft and a dropped column."""
 
@@ -1230,6 +1247,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         UpdatingWindows("updating_windows"),
         Results("results"),
         LargeGroups("large_groups"),
+        DividedViews("divided_views"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),
