@@ -75,6 +75,7 @@ pub(super) struct IndexedRelation {
 /// The rows at the last tick. With them, a lookup needs no request to the leader.
 struct Kept {
     snapshot: Snapshot,
+    tick: Timestamp,
     expires: Instant,
 }
 
@@ -86,9 +87,13 @@ impl IndexedRelation {
     }
 
     /// Brings the kept snapshot to the next tick, or drops it.
-    fn follow(&self, reply: &Reply) {
+    fn follow(&self, after: Option<Timestamp>, tick: Timestamp, reply: &Reply) {
         let (mut kept, now) = (lock(&self.kept), self.scan.context.clock.instant());
-        kept.take_if(|kept| kept.expires <= now);
+        // A subtask that reads only divided ticks misses the changes between them.
+        kept.take_if(|kept| kept.expires <= now || after > Some(kept.tick));
+        if let Some(kept) = kept.as_mut() {
+            kept.tick = tick;
+        }
         match (reply, kept.as_mut()) {
             (Reply::Changes { parts, .. }, _) if parts.is_empty() => {}
             (Reply::Changes { parts, changed }, Some(Kept { snapshot, .. }))
@@ -133,7 +138,7 @@ impl IndexedInput for IndexedRelation {
         tick: Timestamp,
     ) -> Result<Arc<dyn InputAtTick>> {
         let reply = self.link.0.call(self.scan.request(after, tick)).await?;
-        self.follow(&reply);
+        self.follow(after, tick, &reply);
         let (changed, stored, changes) = match reply {
             Reply::Snapshot(rows) => (rows.changed, Some(rows), None),
             Reply::Changes { ref parts, changed } => {
@@ -183,7 +188,7 @@ impl RelationAtTick {
         }
         join_changes(&mut snapshot.changes, 0);
         let expires = scan.context.clock.instant() + KEPT;
-        *lock(kept) = Some(Kept { snapshot: snapshot.clone(), expires });
+        *lock(kept) = Some(Kept { snapshot: snapshot.clone(), tick: self.tick, expires });
         Ok(snapshot)
     }
 
