@@ -17,7 +17,7 @@ PARALLELISM = 2
 ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
 MEASURES += ["sessions", "frames"]
-MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "relay"]
+MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "spread", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
 MEASURES += ["views", "timeline", "statements", "many-views", "catalog", "kafka-view"]
 MEASURES += ["replace", "source"]
@@ -44,7 +44,7 @@ KAFKA_PARTS = ["q0", "q3", "q5", "q7", "q8", "latency"]
 # The default input of each measure, as a multiple of --events.
 SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", "growth"], 1.0)
 SIZES |= {"json-lines": 1.2, "checkpoints": 5, "delay": 0.05, "hot-key": 2, "kafka": 1}
-SIZES |= {"sessions": 0.5, "frames": 0.1, "changes": 0.05}
+SIZES |= {"sessions": 0.5, "frames": 0.1, "changes": 0.05, "spread": 2}
 SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
 SIZES |= {"json-functions": 1, "postgres": 0.2, "views": 0.1, "tables": 0.005, "s3": 3}
 SIZES |= {"masters": 0.1, "timeline": 0.01, "many-views": 0.0001, "kafka-view": 1}

@@ -53,9 +53,14 @@ class Database:
 
     def cpu_seconds(self) -> float:
         """Returns the CPU time that all nodes have used."""
-        files = (Path(f"/proc/{node.pid}/stat") for node in self.rainstorm.nodes.values())
-        times = (file.read_text().rpartition(")")[2].split()[11:13] for file in files)
-        return sum(int(user) + int(system) for user, system in times) / os.sysconf("SC_CLK_TCK")
+        return sum(self.cpu_seconds_of_nodes().values())
+
+    def cpu_seconds_of_nodes(self) -> dict[str, float]:
+        def seconds(pid: int) -> float:
+            user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+            return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+        return {name: seconds(node.pid) for name, node in self.rainstorm.nodes.items()}
 
     def resident_mib(self) -> dict[str, float]:
         """Returns the memory of each node."""

@@ -161,7 +161,7 @@ class Pipeline(Graph):
                 print(plan)
                 self.outcomes["read again" if "read again" in plan else "kept"] += 1
             tasks = self.random.randint(1, 3)
-            divides = pick(["auto", "always"])
+            divides = self.random.choice(["auto", "always"])
             session.insist(
                 f"SET 'parallelism.default' = '{tasks}';"
                 f" SET 'table.optimizer.divide-groups' = '{divides}'; {statement}"
