@@ -171,6 +171,27 @@ impl Timeline {
         if self.stopped.is_cancelled() { Err(superseded()) } else { Ok(self.now()) }
     }
 
+    /// Checks that no later leader has a change at or before an issued timestamp. A master that has been replaced
+    /// issues ticks until it learns of that.
+    ///
+    /// # Errors
+    /// If this master no longer leads.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn confirm(&self, at: Timestamp) -> Result<()> {
+        let known = {
+            let shared = self.shared();
+            shared.confirmed.max(shared.state.recorded())
+        };
+        if at > known {
+            let issued = self.now();
+            self.confirmed_now().await?;
+            let mut shared = self.shared();
+            shared.confirmed = shared.confirmed.max(issued);
+        }
+        Ok(())
+    }
+
     /// Answers the source of a job.
     ///
     /// # Errors

@@ -102,6 +102,8 @@ pub(crate) struct Shared {
     pub(crate) checks: BTreeMap<String, Arc<dyn ViewCheck>>,
     /// The last number of a job or a follower.
     pub(crate) last_number: u64,
+    /// The newest timestamp after whose issue this master is known to have led.
+    pub(crate) confirmed: Timestamp,
 }
 
 /// Entries that wait for a record.
@@ -141,6 +143,7 @@ impl Timeline {
                 jobs,
                 checks: BTreeMap::new(),
                 last_number: 0,
+                confirmed: Timestamp::default(),
             }),
             commits,
             ticker: Notify::new(),

@@ -188,6 +188,16 @@ async fn a_new_leader_has_every_acknowledged_write_and_fences_the_former_one() {
 }
 
 #[tokio::test]
+async fn a_former_leader_confirms_no_tick_after_its_last_record() {
+    let store = Arc::default();
+    let former = Leader::open(&store, 1).await;
+    let last = former.insert(1).await.unwrap();
+    let _successor = Leader::open(&store, 2).await;
+    former.timeline.confirm(last).await.unwrap();
+    former.timeline.confirm(Timestamp(last.0 + 1)).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn a_former_leader_does_not_adopt_the_files_of_a_later_one() {
     let store = Arc::default();
     let former = Leader::open(&store, 1).await;

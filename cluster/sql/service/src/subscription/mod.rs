@@ -88,7 +88,7 @@ impl Subscriber {
             self.send_snapshot(leader.timeline, self.time(&position, position.complete), snapshot)
                 .await?;
         }
-        self.complete(position.complete).await?;
+        self.progress(leader, position.complete).await?;
         let clock = Arc::clone(&self.context.clock);
         let mut progress_due = clock.instant() + PROGRESS_INTERVAL;
         loop {
@@ -104,7 +104,7 @@ impl Subscriber {
                 progress_due = clock.instant() + PROGRESS_INTERVAL;
                 if follower.frontier() > *complete {
                     *complete = follower.frontier();
-                    self.complete(*complete).await?;
+                    self.progress(leader, *complete).await?;
                 }
             }
             let route = route.as_ref().filter(|route| route.covers(follower.frontier()));
@@ -118,6 +118,12 @@ impl Subscriber {
                 _ = catalog_changes.changed() => {}
             }
         }
+    }
+
+    /// Tells the client of a timestamp that may have no record. It can resume from there at a later leader.
+    async fn progress(&self, leader: Leader<'_>, at: Timestamp) -> Result<(), Stop> {
+        leader.timeline.confirm(at).await?;
+        self.complete(at).await
     }
 
     /// Prepares a new follower, and returns its route if it has a filter by key.
@@ -247,7 +253,7 @@ impl Subscriber {
             net_of_replacement(Vec::new(), [before, after], &self.shape.read, &self.context);
         self.send_net(self.time(position, at), changes).await?;
         self.shape = keyed;
-        self.complete(at).await.map(|()| route)
+        self.progress(leader, at).await.map(|()| route)
     }
 
     /// Returns the timestamp of the next switch, the rows then, and the follower of the later changes, if the
