@@ -18,7 +18,7 @@ QUERIES = [
     """SELECT c.v, MAX(a.v) AS top, COUNT(*) AS n
     FROM a JOIN b ON a.k = b.id LEFT JOIN b c ON c.id = b.k GROUP BY c.v""",
 ]
-SHIFT = "UPDATE a SET k = k + 1 WHERE k < 40"
+SHIFT = "UPDATE a SET k = (k + 1) % 2500"
 
 
 def change(pick):
@@ -44,12 +44,12 @@ def test_views_equal_their_queries_on_a_changing_number_of_workers(rainstorm):
                 CREATE MATERIALIZED VIEW v{number} AS {query}""")
         leaving = pick.sample(database.workers, pick.randint(1, 2))
         for step in (None, rainstorm.kill_node, rainstorm.start_node):
-            session.insist("UPDATE a SET v = (v + 1) % 100")
+            session.insist(change(pick))
             for worker in leaving if step else ():
                 step(worker)
             # Only the first subtasks see the small change, but all look up its row afterwards.
             small = f"UPDATE b SET v = v + 1 WHERE id BETWEEN 10 AND {pick.randint(20, 30)}"
-            for statement in (change(pick), SHIFT, small, SHIFT, change(pick)):
+            for statement in (SHIFT, small, SHIFT, change(pick)):
                 session.insist(statement)
                 session.insist("FLUSH")
             for number, query in enumerate(QUERIES):

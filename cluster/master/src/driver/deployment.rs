@@ -89,7 +89,7 @@ impl Driver {
         let Adopted { attempt, placement, counts, .. } = adopted;
         tracing::info!(target: EVENTS, job_id = %self.job.id, attempt = attempt.0, "tasks adopted");
         if let Some(view) = &mut self.view {
-            view.divisible = Divisible::of_adopted(&self.run.graph);
+            view.divisible = Divisible::of_adopted(&self.run.graph, placement);
         }
         let slots = slots_of(placement);
         for worker in slots.keys() {

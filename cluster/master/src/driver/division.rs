@@ -9,17 +9,16 @@ use rainstorm_core::connector::SplitState;
 use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::connector::timeline::{DeltaInput, ManagedScan};
 use rainstorm_core::graph::{JobGraph, Stage};
-use rainstorm_jobs::Deployment;
+use rainstorm_jobs::{Deployment, WorkerId};
 use rainstorm_relation::reshared;
 use rainstorm_runtime::task::TaskId;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
 
 use super::view_plan::may_divide;
 
-/// The fewest changed rows of a source that are divided. Each subtask must ask the leader for them.
+/// The fewest changed rows of a source that are divided. Each subtask must ask the leader for them, writes a file
+/// of its own, and repeats any scan of a join.
 const CHANGED_ROWS_MIN: u64 = 16 << 10;
-/// The same for a delta join, in which a row costs lookups and may have many matches.
-const JOINED_ROWS_MIN: u64 = 64;
 /// The same in the simulation, whose tables have few rows.
 const SIMULATED_ROWS_MIN: u64 = 2;
 
@@ -42,20 +41,29 @@ impl Divisible {
             let mut own = deployment.splits.iter().filter(|(task, _)| task.stage == stage.id);
             own.all(|(_, splits)| splits.len() == 1 && !splits[0].finished)
         };
-        Self::with_sources(graph, |stage| may_divide(graph, stage) && has_one_each(stage))
+        Self::with_sources(graph, &deployment.placement, |stage| {
+            may_divide(graph, stage) && has_one_each(stage)
+        })
     }
 
     /// Finds the sources of adopted tasks. Their splits are unknown, so only joins are divided.
-    pub(super) fn of_adopted(graph: &JobGraph) -> Self {
-        Self::with_sources(graph, |_| false)
+    pub(super) fn of_adopted(graph: &JobGraph, placement: &BTreeMap<TaskId, WorkerId>) -> Self {
+        Self::with_sources(graph, placement, |_| false)
     }
 
-    fn with_sources(graph: &JobGraph, has_shares: impl Fn(&Stage) -> bool) -> Self {
+    fn with_sources(
+        graph: &JobGraph,
+        placement: &BTreeMap<TaskId, WorkerId>,
+        has_shares: impl Fn(&Stage) -> bool,
+    ) -> Self {
+        // Each subtask of a join scans the other inputs again. On one worker, a scan uses all cores anyway.
+        let divides_joins = placement.values().min() != placement.values().max();
         let source = |stage: &Stage| {
             let spec = stage.source.as_ref().filter(|_| stage.parallelism > 1)?;
             let relation = ManagedScan::ticked_relation(&spec.options)?;
             let is_joined = DeltaInput::of(&spec.options).is_some();
-            (is_joined || has_shares(stage)).then_some(Source { id: spec.id, relation, is_joined })
+            let is_divisible = if is_joined { divides_joins } else { has_shares(stage) };
+            is_divisible.then_some(Source { id: spec.id, relation, is_joined })
         };
         Self(graph.stages.iter().filter_map(source).collect())
     }
@@ -72,12 +80,8 @@ impl Divisible {
         previous: Timestamp,
         at: Timestamp,
     ) -> Option<DividedTick> {
+        let rows_min = environment::current().map_or(CHANGED_ROWS_MIN, |_| SIMULATED_ROWS_MIN);
         self.tick(Some(previous), |source| {
-            let rows_min = match environment::current() {
-                Some(_) => SIMULATED_ROWS_MIN,
-                None if source.is_joined => JOINED_ROWS_MIN,
-                None => CHANGED_ROWS_MIN,
-            };
             timeline.changed_rows(source.relation.url(), previous, at) >= rows_min
         })
     }
