@@ -104,6 +104,17 @@ struct Blocking {
     samples: RefCell<HashMap<(String, SchemaRef), Arc<TableSample>>>,
 }
 
+impl Blocking {
+    /// Returns whether a table may be read for an estimate. The timeline keeps the first definition that it gets
+    /// of a relation, and that in the job of a view from release 0.2 may lack the key.
+    fn may_read(&self, table: &TableDefinition) -> bool {
+        let is_for_view = self.inference.contents.is_none();
+        let opener = self.inference.storage.extension::<Arc<Opener>>();
+        let managed = opener.and_then(|opener| opener.if_open()).zip(table.managed());
+        !is_for_view || managed.is_none_or(|(timeline, it)| timeline.current(it.url()).is_some())
+    }
+}
+
 /// Creates the database of a shared source.
 pub(crate) fn upstream_of(
     source: &SharedSource,
@@ -215,13 +226,14 @@ impl Inference for Blocking {
     }
 
     fn rows(&self, table: &TableDefinition) -> Option<u64> {
+        self.may_read(table).then_some(())?;
         let rows = self.cancelled.run_until_cancelled(rows_of(&self.inference.storage, table));
         // The scan reports any error, and an earlier statement may still create the files.
         block_on(&self.runtime, rows)?.ok()?
     }
 
     fn sample(&self, table: &TableDefinition, columns: &SchemaRef) -> Option<Arc<TableSample>> {
-        let relation = table.managed()?;
+        let relation = table.managed().filter(|_| self.may_read(table))?;
         let key = (relation.url().to_owned(), Arc::clone(columns));
         if let Some(known) = self.samples.borrow().get(&key) {
             return Some(Arc::clone(known));
