@@ -2,7 +2,7 @@
 //!
 //! Its settings and definitions come from the job's record, and its version of SQL semantics and the
 //! planner's choices from the checkpoints. A script has one version for all its jobs. It adopts the
-//! current one if no job graph changes.
+//! current one if no job graph changes, except in how subtasks share the work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl ScriptPlanner {
         let first = self.plan_as(&session, request, &kept).await;
         let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
         if is_stopped || request.restore.is_none() && request.from.is_empty() {
-            return self.runnable_by_all(first?, &session, request, kept).await;
+            return Box::pin(self.runnable_by_all(first?, &session, request, kept)).await;
         }
         let mut started = self.started(&session, request, first.as_ref().ok(), resumed).await?;
         if resumed.is_some() {
@@ -76,18 +76,34 @@ impl ScriptPlanner {
         };
         let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
         if started.version == SemanticsVersion::CURRENT || has_no_job {
-            return self.runnable_by_all(current?, &session, request, started).await;
+            return Box::pin(self.runnable_by_all(current?, &session, request, started)).await;
         }
         let old = self.plan_as(&session, request, &started).await?;
         let old = Planned { keeps_old_results: true, ..old };
-        Ok(match current {
-            Ok(current) if are_equal(old.durable_jobs(), current.durable_jobs()) => {
-                self.runnable_by_all(current, &session, request, started).await?
-            }
-            // What the script defines outlives its jobs.
-            Ok(current) => Planned { session: current.session, ..old },
-            Err(_) => old,
-        })
+        let Ok(current) = current else { return Ok(old) };
+        if are_equal(old.durable_jobs(), current.durable_jobs())
+            || Box::pin(self.only_spreads_further(&session, request, &started)).await
+        {
+            return Box::pin(self.runnable_by_all(current, &session, request, started)).await;
+        }
+        // What the script defines outlives its jobs.
+        Ok(Planned { session: current.session, ..old })
+    }
+
+    /// Returns whether the jobs of the current version differ from those of an earlier one only in how subtasks
+    /// share the work. They are then equal with one subtask.
+    async fn only_spreads_further(
+        &self,
+        session: &Session,
+        request: &ExecuteRequest,
+        started: &Started,
+    ) -> bool {
+        let mut session = session.clone();
+        session.settings.fix_parallelism(1);
+        let current = Started { version: SemanticsVersion::CURRENT, ..started.clone() };
+        let Ok(old) = self.plan_as(&session, request, started).await else { return false };
+        let current = self.plan_as(&session, request, &current).await;
+        current.is_ok_and(|current| are_equal(old.jobs(), current.jobs()))
     }
 
     /// Plans the jobs of a script with the previous version during a rolling upgrade. A worker of
@@ -113,6 +129,9 @@ impl ScriptPlanner {
         Ok(match self.plan_as(session, request, &previous).await {
             Ok(old) if are_equal(old.jobs(), current.jobs()) => {
                 Planned { semantics: old.semantics, ..current }
+            }
+            Ok(old) if Box::pin(self.only_spreads_further(session, request, &previous)).await => {
+                old
             }
             Ok(old) if !has_checkpoint => Planned { keeps_old_results: true, ..old },
             _ => current,
