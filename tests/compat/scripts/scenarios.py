@@ -752,7 +752,7 @@ class LargeGroups(CorrectedViews):
 
 
 class DividedViews(LargeGroups):
-    """Views with divided groups, and changes that two subtasks have shared."""
+    """Views with divided groups and two subtasks."""
 
     views = running_views.DIVIDED
 

@@ -38,7 +38,7 @@ pub(crate) enum Fault {
     DeposeLeader,
     KillWorker,
     FreezeWorker,
-    /// A worker joins, or one leaves for good.
+    /// A worker joins, or one leaves permanently.
     ResizeCluster,
     CutConnections,
     /// The store and the source's database are slow, and fail some calls.
