@@ -6,7 +6,7 @@
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
 //! - `backoff`: the delays between retries; `tls`: the TLS configurations of servers and clients
 //! - `sync`: locking without poisoning; `environment`: what a simulation replaces
-//! - `test_size`: the quick and the long form of tests
+//! - `pool`: the names of pools of workers; `test_size`: the quick and the long form of tests
 
 #[doc(hidden)]
 pub mod backoff;
@@ -17,6 +17,8 @@ pub mod environment;
 pub mod format;
 pub mod ids;
 pub mod log_target;
+#[doc(hidden)]
+pub mod pool;
 pub mod runtime;
 #[doc(hidden)]
 pub mod sync;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_base::pool::Pool;
 use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -99,6 +100,12 @@ pub enum Event {
 pub trait Membership: Send + Sync + fmt::Debug {
     /// Returns the active members, sorted by name, with their health.
     fn members(&self) -> Vec<(Member, Health)>;
+
+    /// Returns the pool that a node has at this boot counter.
+    #[doc(hidden)]
+    fn pool_of(&self, _node: Uuid, _boot: u64) -> Pool {
+        Pool::default()
+    }
 
     /// Returns the address of the leader, if one is known.
     fn leader(&self) -> Option<Arc<str>>;

@@ -7,14 +7,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use rainstorm_proto::membership as wire;
+use rainstorm_proto::current::membership as wire;
 use uuid::Uuid;
 
+use super::pools::Pools;
 use crate::member::{Member, NodeId, Role};
 use crate::swim::{Claim, Incarnation, Kind, Packet, Update};
 
 /// The largest datagram, which fits one Ethernet frame.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_400;
+/// The part of a datagram that is left for the header and the tag of its encryption.
+const SEAL_BYTES: usize = 64;
 /// The longest address in bytes. It may contain a host name.
 const ADDRESS_MAX: usize = 262;
 /// The longest other string in bytes.
@@ -29,8 +32,8 @@ pub(crate) enum BadPacket {
     Foreign,
 }
 
-/// Encodes a packet.
-pub(crate) fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
+/// Encodes a packet. Its last updates are left out if the names of pools leave no room for them.
+pub(crate) fn encode(cluster: Uuid, packet: &Packet, pools: &Pools) -> Vec<u8> {
     let kind = match &packet.kind {
         Kind::Ping { to, sequence } => {
             Some(wire::packet::Kind::Ping(wire::Ping { to: bytes(*to), sequence: *sequence }))
@@ -45,27 +48,28 @@ pub(crate) fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
         }
         Kind::News => None,
     };
-    let packet = wire::Packet {
+    let mut packet = wire::Packet {
         cluster_id: bytes(cluster),
         from: bytes(packet.from),
         boot: packet.incarnation.boot,
         round: packet.incarnation.round,
         kind,
-        updates: packet.updates.iter().map(|update| update_to_wire(update)).collect(),
+        updates: packet.updates.iter().map(|update| update_to_wire(update, pools)).collect(),
     };
+    while packet.encoded_len() > PACKET_BYTES_MAX - SEAL_BYTES && packet.updates.pop().is_some() {}
     packet.encode_to_vec()
 }
 
 /// Decodes a packet and checks that it belongs to `cluster`.
-pub(crate) fn decode(cluster: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
+pub(crate) fn decode(cluster: Uuid, datagram: &[u8], pools: &Pools) -> Result<Packet, BadPacket> {
     let packet = wire::Packet::decode(datagram).map_err(|_| BadPacket::Malformed)?;
     if id(&packet.cluster_id).ok_or(BadPacket::Malformed)? != cluster {
         return Err(BadPacket::Foreign);
     }
-    read(packet).ok_or(BadPacket::Malformed)
+    read(packet, pools).ok_or(BadPacket::Malformed)
 }
 
-fn read(packet: wire::Packet) -> Option<Packet> {
+fn read(packet: wire::Packet, pools: &Pools) -> Option<Packet> {
     let kind = match packet.kind {
         None => Kind::News,
         Some(wire::packet::Kind::Ping(ping)) => {
@@ -78,16 +82,17 @@ fn read(packet: wire::Packet) -> Option<Packet> {
             sequence: request.sequence,
         },
     };
+    let updates = packet.updates.into_iter().map(|update| update_from_wire(update, pools));
     Some(Packet {
         from: id(&packet.from)?,
         incarnation: Incarnation { boot: packet.boot, round: packet.round },
         kind,
-        updates: packet.updates.into_iter().map(update_from_wire).collect::<Option<_>>()?,
+        updates: updates.collect::<Option<_>>()?,
     })
 }
 
 /// Encodes an update.
-pub(crate) fn update_to_wire(update: &Update) -> wire::Update {
+pub(crate) fn update_to_wire(update: &Update, pools: &Pools) -> wire::Update {
     let claim = match update.claim {
         Claim::Alive => wire::Claim::Alive,
         Claim::Suspect => wire::Claim::Suspect,
@@ -100,12 +105,12 @@ pub(crate) fn update_to_wire(update: &Update) -> wire::Update {
         round: update.incarnation.round,
         claim: claim.into(),
         by: bytes(update.by),
-        member: update.member.as_deref().map(member_to_wire),
+        member: update.member.as_deref().map(|member| member_to_wire(member, pools)),
     }
 }
 
-/// Decodes an update. Returns `None` if it is malformed.
-pub(crate) fn update_from_wire(update: wire::Update) -> Option<Arc<Update>> {
+/// Decodes an update, and records the pool of its node. Returns `None` if it is malformed.
+pub(crate) fn update_from_wire(update: wire::Update, pools: &Pools) -> Option<Arc<Update>> {
     let claim = match update.claim() {
         wire::Claim::Unspecified => return None,
         wire::Claim::Alive => Claim::Alive,
@@ -114,6 +119,9 @@ pub(crate) fn update_from_wire(update: wire::Update) -> Option<Arc<Update>> {
         wire::Claim::Left => Claim::Left,
     };
     let node = id(&update.node)?;
+    if let Some(member) = update.member.as_ref().filter(|member| !member.pool.is_empty()) {
+        pools.learn(node, update.boot, member.pool.parse().ok()?);
+    }
     let member = match update.member {
         Some(member) => Some(Arc::new(member_from_wire(&member, node, update.boot)?)),
         None => None,
@@ -122,7 +130,8 @@ pub(crate) fn update_from_wire(update: wire::Update) -> Option<Arc<Update>> {
     Some(Arc::new(Update { node, incarnation, claim, by: id(&update.by)?, member }))
 }
 
-fn member_to_wire(member: &Member) -> wire::Member {
+fn member_to_wire(member: &Member, pools: &Pools) -> wire::Member {
+    let pool = pools.of(member.uuid, member.incarnation);
     let role = |role: &Role| match role {
         Role::Master => wire::Role::Master.into(),
         Role::Worker => wire::Role::Worker.into(),
@@ -136,6 +145,7 @@ fn member_to_wire(member: &Member) -> wire::Member {
         weight: (member.weight != 1).then_some(member.weight.into()),
         version: member.version.to_string(),
         leading_term: member.leading_term,
+        pool: if pool.is_default() { String::new() } else { pool.to_string() },
     }
 }
 
@@ -187,6 +197,36 @@ mod tests {
     use super::*;
 
     const CLUSTER: Uuid = Uuid::from_u128(7);
+
+    fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
+        super::encode(cluster, packet, &Pools::default())
+    }
+
+    fn decode(cluster: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
+        super::decode(cluster, datagram, &Pools::default())
+    }
+
+    #[test]
+    fn pools_travel_with_descriptions_and_never_overfill_a_packet() {
+        let pool: rainstorm_base::pool::Pool = "p".repeat(32).parse().unwrap();
+        let incarnation = Incarnation { boot: 3, round: 0 };
+        let sender = Pools::default();
+        let update = |number| {
+            let node = Uuid::from_u128(number);
+            sender.learn(node, 3, pool.clone());
+            let member = Some(Arc::new(member(node, 3, "worker")));
+            Arc::new(Update { node, incarnation, claim: Claim::Alive, by: node, member })
+        };
+        let updates = (1..=12).map(update).collect();
+        let packet = Packet { from: CLUSTER, incarnation, kind: Kind::News, updates };
+        let datagram = super::encode(CLUSTER, &packet, &sender);
+        assert!(datagram.len() <= PACKET_BYTES_MAX - SEAL_BYTES);
+        let receiver = Pools::default();
+        let received = super::decode(CLUSTER, &datagram, &receiver).unwrap().updates;
+        assert!(received.len() >= 8 && packet.updates.starts_with(&received));
+        assert_eq!(receiver.of(Uuid::from_u128(1), 3), pool);
+        assert!(receiver.of(Uuid::from_u128(1), 4).is_default(), "a restart may change it");
+    }
 
     fn member(uuid: Uuid, boot: u64, name: &str) -> Member {
         Member {

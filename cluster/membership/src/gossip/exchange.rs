@@ -8,13 +8,18 @@ use rainstorm_macros::boxed;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::refusals;
-use rainstorm_proto::membership::membership_client::MembershipClient;
-use rainstorm_proto::membership::membership_server::Membership as MembershipService;
-use rainstorm_proto::membership::{ExchangeReply, ExchangeRequest, ListReply, ListRequest};
+use rainstorm_proto::current::convert;
+use rainstorm_proto::current::membership::membership_client::MembershipClient;
+use rainstorm_proto::current::membership::membership_server::Membership as MembershipService;
+use rainstorm_proto::current::membership::{
+    ExchangeReply, ExchangeRequest, ListReply, ListRequest,
+};
+use rainstorm_proto::membership as released;
 use tokio::net::TcpStream;
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
+use super::pools::Pools;
 use super::{Gossip, codec};
 use crate::member::{Member, Membership as _, Role};
 use crate::release;
@@ -50,7 +55,7 @@ pub async fn find_cluster(
     let mut warned = false;
     loop {
         for address in addresses {
-            let found = exchange(address, cluster_id, Vec::new(), caller).await;
+            let found = exchange(address, cluster_id, Vec::new(), caller, &Pools::default()).await;
             let reason = match found {
                 Ok((cluster_id, updates)) => match master_of(&updates) {
                     Some(master) => return Ok(Contact { cluster_id, master }),
@@ -95,6 +100,7 @@ pub(crate) async fn exchange(
     cluster_id: Option<Uuid>,
     known: Vec<Arc<Update>>,
     caller: &Caller,
+    pools: &Pools,
 ) -> Result<(Uuid, Vec<Arc<Update>>), Status> {
     let channel = dial::connection(address, caller)
         .map_err(|error| Status::failed_precondition(format!("'{address}': {error}")))?;
@@ -104,7 +110,7 @@ pub(crate) async fn exchange(
     let request = ExchangeRequest {
         cluster_id: cluster_id.map(codec::bytes).unwrap_or_default(),
         version: caller.version().to_owned(),
-        updates: known.iter().map(|update| codec::update_to_wire(update)).collect(),
+        updates: known.iter().map(|update| codec::update_to_wire(update, pools)).collect(),
     };
     let mut request = Request::new(request);
     request.set_timeout(TIMEOUT);
@@ -115,7 +121,8 @@ pub(crate) async fn exchange(
     let ExchangeReply { cluster_id, updates } = reply.into_inner();
     let cluster_id = codec::id(&cluster_id)
         .ok_or_else(|| Status::failed_precondition("its reply has no cluster id"))?;
-    Ok((cluster_id, updates.into_iter().filter_map(codec::update_from_wire).collect()))
+    let updates = updates.into_iter().filter_map(|update| codec::update_from_wire(update, pools));
+    Ok((cluster_id, updates.collect()))
 }
 
 /// Refuses nodes of incompatible versions and of other clusters.
@@ -180,8 +187,12 @@ impl ExchangeService {
     async fn answer(&self, request: ExchangeRequest) -> Result<ExchangeReply, Status> {
         let cluster_id = self.0.cluster_id();
         check_origin(&request, cluster_id, self.0.version())?;
-        let known: Option<Vec<_>> =
-            request.updates.into_iter().map(codec::update_from_wire).collect();
+        let pools = &self.0.pools;
+        let known: Option<Vec<_>> = request
+            .updates
+            .into_iter()
+            .map(|update| codec::update_from_wire(update, pools))
+            .collect();
         let known = known.ok_or_else(|| Status::invalid_argument("malformed membership update"))?;
         // The first update describes the sender.
         if let Some(member) = known.first().and_then(|update| update.member.as_ref())
@@ -196,7 +207,7 @@ impl ExchangeService {
             }
             _ => Status::failed_precondition(refusal.to_string()),
         })?;
-        let updates = updates.iter().map(|update| codec::update_to_wire(update)).collect();
+        let updates = updates.iter().map(|update| codec::update_to_wire(update, pools)).collect();
         Ok(ExchangeReply { cluster_id: codec::bytes(cluster_id), updates })
     }
 }
@@ -221,5 +232,22 @@ impl MembershipService for ExchangeService {
     async fn list(&self, _: Request<ListRequest>) -> Result<Response<ListReply>, Status> {
         let members = self.0.list();
         Ok(Response::new(ListReply { name: self.0.name(), members }))
+    }
+}
+
+#[tonic::async_trait]
+impl released::membership_server::Membership for ExchangeService {
+    async fn exchange(
+        &self,
+        request: Request<released::ExchangeRequest>,
+    ) -> Result<Response<released::ExchangeReply>, Status> {
+        let malformed = |error: prost::DecodeError| Status::internal(error.to_string());
+        let current = convert(request.get_ref()).map_err(malformed)?;
+        let reply = MembershipService::exchange(self, request.map(|_| current)).await?;
+        convert(reply.get_ref()).map(Response::new).map_err(malformed)
+    }
+
+    async fn list(&self, request: Request<ListRequest>) -> Result<Response<ListReply>, Status> {
+        MembershipService::list(self, request).await
     }
 }

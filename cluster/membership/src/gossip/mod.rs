@@ -3,6 +3,7 @@
 pub(crate) mod codec;
 mod encryption;
 pub(crate) mod exchange;
+mod pools;
 mod resolver;
 mod status;
 pub(crate) mod thread;
@@ -13,12 +14,14 @@ use std::time::Duration;
 
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::pool::Pool;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_macros::boxed;
 use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::refusals::Refusals;
+use rainstorm_proto::current::membership::membership_server::MembershipServer as CurrentServer;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::membership::membership_server::MembershipServer;
 use tokio::net::UdpSocket;
@@ -29,6 +32,7 @@ use uuid::Uuid;
 use self::codec::{BadPacket, PACKET_BYTES_MAX};
 use self::encryption::{Opener, Sealer};
 use self::exchange::{ExchangeService, RETRY_INTERVAL, exchange};
+use self::pools::Pools;
 use self::resolver::Resolver;
 use crate::member::{Event, Health, Member, Membership, Role};
 use crate::release;
@@ -45,6 +49,7 @@ pub struct Gossip {
     clock: ClockRef,
     socket: UdpSocket,
     state: Mutex<State>,
+    pools: Pools,
     /// Wakes the run loop, because the next timeout may have moved.
     changed: Notify,
     /// The reason why the node must stop, once there is one.
@@ -94,9 +99,19 @@ impl Gossip {
             clock,
             socket,
             state: Mutex::new(state),
+            pools: Pools::default(),
             changed: Notify::new(),
             refused: watch::Sender::new(None),
         }
+    }
+
+    /// Puts the node into a pool.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_pool(self, pool: Pool) -> Self {
+        let own = Arc::clone(lock(&self.state).swim.own());
+        self.pools.learn(own.uuid, own.incarnation, pool);
+        self
     }
 
     pub(crate) fn cluster_id(&self) -> Uuid {
@@ -127,6 +142,14 @@ impl Gossip {
     /// Returns the gRPC service for state exchanges.
     pub fn service(self: &Arc<Self>) -> MembershipServer<ExchangeService> {
         MembershipServer::new(ExchangeService(Arc::clone(self)))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Like [`service`](Self::service), with the messages of this release.
+    #[doc(hidden)]
+    pub fn current_service(self: &Arc<Self>) -> CurrentServer<ExchangeService> {
+        CurrentServer::new(ExchangeService(Arc::clone(self)))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
@@ -167,7 +190,8 @@ impl Gossip {
     /// `FAILED_PRECONDITION` if it rejects this node. Other errors may be transient.
     pub(crate) async fn exchange_all(self: &Arc<Self>, address: &str) -> Result<(), Status> {
         let known = lock(&self.state).swim.everything();
-        let found = exchange(address, Some(self.cluster_id), known, &self.caller).await;
+        let found =
+            exchange(address, Some(self.cluster_id), known, &self.caller, &self.pools).await;
         let (_, updates) = found?;
         self.change(|swim, now, effects| swim.merge(now, updates, effects));
         Ok(())
@@ -180,7 +204,7 @@ impl Gossip {
     #[boxed]
     pub async fn meet_seed(self: &Arc<Self>, address: &str) -> Result<Uuid, Status> {
         let (_, updates) =
-            exchange(address, Some(self.cluster_id), Vec::new(), &self.caller).await?;
+            exchange(address, Some(self.cluster_id), Vec::new(), &self.caller, &self.pools).await?;
         // A reply begins with its sender.
         let node = updates.first().map(|update| update.node);
         let node = node.ok_or_else(|| Status::unavailable("the node does not identify itself"))?;
@@ -265,7 +289,7 @@ impl Gossip {
     }
 
     fn take(self: &Arc<Self>, datagram: &[u8], source: SocketAddr) {
-        let packet = lock(&self.state).read(self.cluster_id, datagram);
+        let packet = lock(&self.state).read(self.cluster_id, datagram, &self.pools);
         match packet {
             Ok(packet) => {
                 let source = source.to_string().into();
@@ -303,7 +327,8 @@ impl Gossip {
                     if unknown {
                         rainstorm_base::spawn(Arc::clone(self).look_up(address));
                     }
-                    let packet = socket.map(|to| (to, state.write(self.cluster_id, &packet)));
+                    let packet =
+                        socket.map(|to| (to, state.write(self.cluster_id, &packet, &self.pools)));
                     packets.extend(packet);
                 }
                 Effect::Exchange(address) => {
@@ -382,20 +407,25 @@ fn log_event(event: &Event, is_master: bool) {
 
 impl State {
     /// Encodes a packet, and encrypts it if the cluster has a key.
-    fn write(&mut self, cluster_id: Uuid, packet: &Packet) -> Vec<u8> {
-        let open = codec::encode(cluster_id, packet);
+    fn write(&mut self, cluster_id: Uuid, packet: &Packet, pools: &Pools) -> Vec<u8> {
+        let open = codec::encode(cluster_id, packet, pools);
         match &mut self.sealing {
             Some((sealer, _)) => sealer.seal(&open),
             None => open,
         }
     }
 
-    fn read(&mut self, cluster_id: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
+    fn read(
+        &mut self,
+        cluster_id: Uuid,
+        datagram: &[u8],
+        pools: &Pools,
+    ) -> Result<Packet, BadPacket> {
         let Some((_, opener)) = &mut self.sealing else {
-            return codec::decode(cluster_id, datagram);
+            return codec::decode(cluster_id, datagram, pools);
         };
         let (sender, open) = opener.open(datagram).ok_or(BadPacket::Foreign)?;
-        let packet = codec::decode(cluster_id, &open)?;
+        let packet = codec::decode(cluster_id, &open, pools)?;
         if packet.from == sender { Ok(packet) } else { Err(BadPacket::Malformed) }
     }
 
@@ -418,6 +448,10 @@ impl State {
 impl Membership for Gossip {
     fn members(&self) -> Vec<(Member, Health)> {
         lock(&self.state).members()
+    }
+
+    fn pool_of(&self, node: Uuid, boot: u64) -> Pool {
+        self.pools.of(node, boot)
     }
 
     fn leader(&self) -> Option<Arc<str>> {
