@@ -15,7 +15,6 @@
 mod adoption;
 pub mod attempts;
 mod committer;
-mod cutting;
 mod deployment;
 mod division;
 mod leases;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::timeline::timeline_start;
+use rainstorm_core::connector::cutting::cut_evenly;
 use rainstorm_core::connector::{CommitId, SplitState};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::memory::MemoryBudget;
@@ -19,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 use super::JobRunner;
 use super::adoption::adopt;
 use super::committer::Committer;
-use super::cutting::parts_of;
 use super::leases::first_splits;
 use super::outboxes::Outboxes;
 use super::sources::InitialSplits;
@@ -274,15 +274,7 @@ impl Preparation {
             // parts are read.
             let is_ordered = spec.watermark.is_some() || self.graph.shows_order(stage.id);
             if !is_ordered && self.runner.workers.staying().len() > 1 {
-                let sizes: Vec<_> = found.iter().map(|split| source.split_bytes(split)).collect();
-                let cut = async |(split, parts)| {
-                    if parts > 1 { source.cut(split, parts).await } else { Ok(vec![split]) }
-                };
-                let parts = found.into_iter().zip(parts_of(&sizes, stage.parallelism)).map(cut);
-                let mut parts = futures::future::try_join_all(parts).await?;
-                // Each subtask gets one split in each round, so a round must have splits of one size.
-                parts.sort_by_key(Vec::len);
-                found = parts.concat();
+                found = cut_evenly(&source, found, stage.parallelism).await?;
             }
             splits.insert(stage.id, found.into_iter().map(SplitState::unread).collect());
         }

@@ -37,6 +37,8 @@
 
 #[doc(hidden)]
 pub mod capability;
+#[doc(hidden)]
+pub mod cutting;
 mod definition;
 mod details;
 mod divisible;
