@@ -84,6 +84,12 @@ pub trait RowSource: Debug + Send + Sync {
     /// # Errors
     /// `Invalid` if the scan's options are.
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef>;
+
+    /// Returns a snapshot with which another process can serve a scan, if there is one.
+    #[doc(hidden)]
+    fn snapshot_for(&self, _spec: &SourceSpec) -> Option<&Snapshot> {
+        None
+    }
 }
 
 impl RowSource for Snapshot {

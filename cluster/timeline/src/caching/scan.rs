@@ -46,6 +46,10 @@ impl CachedSnapshot {
 }
 
 impl RowSource for CachedSnapshot {
+    fn snapshot_for(&self, spec: &SourceSpec) -> Option<&Snapshot> {
+        (!self.is_predecessor(spec)).then_some(&*self.snapshot)
+    }
+
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
         let can_be_cached = |ManagedScan { relation, indexes, .. }: &ManagedScan| {
             let mut fields = spec.table_schema.fields().iter();

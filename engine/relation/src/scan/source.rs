@@ -286,8 +286,19 @@ impl Source for RowsSource {
         Ok(splits)
     }
 
+    fn split_bytes(&self, split: &Split) -> Option<u64> {
+        let snapshot = self.snapshot.as_ref().filter(|_| split.id == ALL_ROWS)?;
+        Some(snapshot.files.bytes() + snapshot.parts().map(crate::Part::bytes).sum::<u64>())
+    }
+
     async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
-        if self.is_in_process || self.is_sequential || !self.relation.key.is_empty() {
+        if self.is_in_process {
+            return match self.reading(&split).await? {
+                Reading::Whole(files, _, whole) => files.scan.source.cut(whole, parts).await,
+                Reading::Counting(..) => Ok(vec![split]),
+            };
+        }
+        if self.is_sequential || !self.relation.key.is_empty() {
             return Ok(vec![split]);
         }
         let whole = whole_files(&self.opened(None)?.scan).await?;

@@ -9,7 +9,7 @@ use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::sync::lock;
 
-use super::{spilling_join, table, window_memory};
+use super::{spilling_join, table_scan, window_memory};
 
 /// Operators spill early enough to leave this fraction of the budget for merging and for the others.
 const SPARE_DIVISOR: usize = 3;
@@ -129,7 +129,7 @@ fn operator_name(consumer: &str) -> &'static str {
         ("Repartition", "Exchange"),
         ("RecursiveQuery", "Recursive query"),
         (window_memory::CONSUMER, "Over"),
-        (table::CONSUMER, "Source"),
+        (table_scan::CONSUMER, "Source"),
     ];
     let found = NAMES.iter().find(|(part, _)| consumer.contains(part));
     found.map_or("Batch query", |(_, name)| name)

@@ -46,7 +46,7 @@ const IDLE_SETS_MAX: usize = 4;
 
 /// The thread sets that wait for a query, the most recently used one last.
 static IDLE: Mutex<Vec<Arc<ThreadSet>>> = Mutex::new(Vec::new());
-static CORES: LazyLock<usize> =
+pub(super) static CORES: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZero::get));
 
 /// Threads that run one query at a time. Dropping them cancels the query without waiting for it.
@@ -95,8 +95,16 @@ pub(super) struct QueryThreads {
 impl QueryThreads {
     /// Takes one thread per partition, and at most one per core.
     pub(super) fn start(query: &BatchQuery) -> Result<Self> {
-        let count = query.parallelism.clamp(1, *CORES);
-        let stack_bytes = stack_bytes(&query.plan)?;
+        Self::take(query.parallelism, stack_bytes(&query.plan)?)
+    }
+
+    /// Takes threads for a plan that is not known yet.
+    pub(super) fn for_any_plan(count: usize) -> Result<Self> {
+        Self::take(count, STACK_BYTES)
+    }
+
+    fn take(count: usize, stack_bytes: usize) -> Result<Self> {
+        let count = count.clamp(1, *CORES);
         let set = match ThreadSet::take_idle(count, stack_bytes) {
             Some(set) => set,
             None => Arc::new(ThreadSet::start(count, stack_bytes)?),
@@ -109,7 +117,7 @@ impl QueryThreads {
         self.set.cancelled.clone()
     }
 
-    fn spawn<T: Send + 'static>(
+    pub(super) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> AbortOnDropHandle<T> {
