@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::{Committable, Split, SplitState};
 use rainstorm_core::graph::JobGraph;
-use rainstorm_core::{Epoch, ErrorKind, JobId, OperatorId, Result, StageId};
+use rainstorm_core::{Epoch, JobId, OperatorId, Result, StageId};
 use rainstorm_jobs::codec::encode_graph;
+use rainstorm_jobs::codec::reports::decode_kind;
 use rainstorm_jobs::{Deployment, Failure, StatePlace, WorkerId, WorkerMessage, WorkerSnapshot};
 use rainstorm_proto::current::master::report_request::Report;
-use rainstorm_proto::current::master::{FailedReport, FailureKind, Progress, SnapshotReport};
+use rainstorm_proto::current::master::{FailedReport, Progress, SnapshotReport};
 use rainstorm_proto::current::worker::DeployRequest;
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
@@ -123,13 +124,7 @@ pub(crate) fn counts(progress: &Progress) -> Counts {
 }
 
 fn failure(report: FailedReport) -> Failure {
-    let kind = match report.kind() {
-        FailureKind::Retry => ErrorKind::Retry,
-        FailureKind::Invalid => ErrorKind::Invalid,
-        FailureKind::Data => ErrorKind::Data,
-        FailureKind::Unavailable => ErrorKind::Unavailable,
-        FailureKind::Bug | FailureKind::Unspecified => ErrorKind::Bug,
-    };
+    let kind = decode_kind(&report);
     Failure { message: report.message, causes: report.causes, kind }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use rainstorm_core::graph::{JobGraph, Stage};
-use rainstorm_formats::notes::Note;
+use rainstorm_jobs::codec::reports::encode_note;
 use rainstorm_proto::current::master::EventTime;
-use rainstorm_proto::master::{InputNote, Progress, input_note};
+use rainstorm_proto::master::Progress;
 use rainstorm_proto::monitor::{
     OperatorMeasures, SourceCounts, SplitWatermark, TableWatermark, TaskMeasures,
 };
@@ -36,7 +36,7 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
     }
     let watermark_ms = watermark.filter(|mark| *mark > i64::MIN);
     let notes = metrics.values().flat_map(|counters| counters.input_notes());
-    let input_notes = notes.map(note_to_wire).collect();
+    let input_notes = notes.map(encode_note).collect();
     Progress { watermark_ms, sources, input_notes, ..to_wire(counts) }
 }
 
@@ -58,15 +58,6 @@ pub(crate) fn event_time(
         partly_late_rows: sum.partly_late_rows,
         next_window_end_ms: sum.next_window_end,
     })
-}
-
-fn note_to_wire((topic, note): (String, Note)) -> InputNote {
-    let text = match note {
-        Note::Warning(text) => Some(input_note::Text::Warning(text)),
-        Note::Suspicion(text) => Some(input_note::Text::Suspicion(text)),
-        Note::Settled => None,
-    };
-    InputNote { topic, text }
 }
 
 /// Returns a task's contribution to the counts of its job. Input rows count only at sources and delta

@@ -105,7 +105,11 @@ fn decode_changelog(retracts: bool) -> ChangelogMode {
     if retracts { ChangelogMode::Retract } else { ChangelogMode::AppendOnly }
 }
 
-pub(super) fn encode_source(source: &SourceSpec) -> Result<proto::Source> {
+/// Encodes a source.
+///
+/// # Errors
+/// If one of its expressions has no encoding.
+pub fn encode_source(source: &SourceSpec) -> Result<proto::Source> {
     let watermark = source.watermark.as_ref();
     Ok(proto::Source {
         id: source.id.0,
@@ -129,7 +133,11 @@ fn encode_watermark(watermark: &WatermarkSpec) -> Result<proto::Watermark> {
     })
 }
 
-pub(super) fn decode_source(source: &proto::Source, functions: &TaskContext) -> Result<SourceSpec> {
+/// Decodes a source.
+///
+/// # Errors
+/// `Invalid` if it is malformed.
+pub fn decode_source(source: &proto::Source, functions: &TaskContext) -> Result<SourceSpec> {
     let columns = schema::decode_schema(&source.schema)?;
     let table_schema = schema::decode_schema(&source.table_schema)?;
     let prepare = operator::decode_all(&source.prepare, functions)?;

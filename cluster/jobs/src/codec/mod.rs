@@ -9,13 +9,19 @@ mod graph;
 mod operator;
 mod pieces;
 mod query;
+#[doc(hidden)]
+pub mod reports;
 mod rows;
 mod schema;
 mod settings;
 
 pub use functions::functions;
 pub use graph::{decode_graph, decode_sink, encode_graph, encode_sink};
+#[doc(hidden)]
+pub use graph::{decode_source, encode_source};
 pub use pieces::pieces;
+#[doc(hidden)]
+pub use query::{decode as decode_query, encode as encode_query};
 pub use rows::check_size;
 pub use rows::encode_streams;
 

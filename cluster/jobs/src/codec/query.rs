@@ -24,7 +24,11 @@ use rainstorm_runtime::batch_query::QueryTable;
 
 use super::graph::{decode_source, encode_source};
 
-pub(super) fn encode(query: &BatchQuery) -> Result<proto::Query> {
+/// Encodes a query.
+///
+/// # Errors
+/// If one of its nodes or tables has no encoding.
+pub fn encode(query: &BatchQuery) -> Result<proto::Query> {
     on_deep_stack(|| {
         let plan = with_decodable_names(&query.plan)
             .and_then(|plan| logical_plan_to_bytes_with_extension_codec(&plan, &Codec::default()))
@@ -52,7 +56,7 @@ fn with_decodable_names(plan: &LogicalPlan) -> DataFusionResult<LogicalPlan> {
 ///
 /// # Errors
 /// `Invalid` if the plan did not survive encoding unchanged, or is nested too deeply.
-pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuery> {
+pub fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuery> {
     on_deep_stack(|| {
         let codec = Codec { functions: functions.scalar_functions().clone() };
         // The bytes come from `encode`, so only prost's limit of 100 nested messages refuses them.

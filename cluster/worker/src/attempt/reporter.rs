@@ -5,10 +5,11 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_core::{Error, ErrorKind, Result};
+use rainstorm_core::{Error, Result};
+use rainstorm_jobs::codec::reports::encode_kind;
 use rainstorm_proto::current::master::report_request::Report;
 use rainstorm_proto::current::master::{
-    FailedReport, FailureKind, FinishedReport, ReportRequest, SatisfiedReport, SnapshotReport,
+    FailedReport, FinishedReport, ReportRequest, SatisfiedReport, SnapshotReport,
 };
 use rainstorm_runtime::task::{TaskEvent, TaskId};
 use tokio::sync::mpsc;
@@ -337,18 +338,11 @@ async fn finished(storing: &mut Option<Storing>) -> Stored {
 
 /// Converts an error to a report.
 pub(crate) fn failed_report(task: Option<TaskId>, error: &Error) -> FailedReport {
-    let kind = match error.kind() {
-        ErrorKind::Retry => FailureKind::Retry,
-        ErrorKind::Invalid => FailureKind::Invalid,
-        ErrorKind::Data => FailureKind::Data,
-        ErrorKind::Unavailable => FailureKind::Unavailable,
-        ErrorKind::Bug => FailureKind::Bug,
-    };
     FailedReport {
         task: task.map(identity::task_to_wire),
         message: error.to_string(),
         causes: error.causes(),
-        kind: kind.into(),
+        kind: encode_kind(error.kind()).into(),
         unreachable: None,
     }
 }

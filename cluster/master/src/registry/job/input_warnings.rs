@@ -1,9 +1,8 @@
 //! Collects the warnings that the master and the workers have about the input of a job.
 
 use rainstorm_base::log_target::EVENTS;
-use rainstorm_formats::notes::Note;
+use rainstorm_jobs::codec::reports::decode_note;
 use rainstorm_proto::master::InputNote;
-use rainstorm_proto::master::input_note::Text;
 
 use super::Job;
 
@@ -13,12 +12,7 @@ impl Job {
             return;
         }
         let known = &mut self.status().input_notes;
-        for InputNote { topic, text } in notes {
-            let note = match text {
-                Some(Text::Warning(text)) => Note::Warning(text),
-                Some(Text::Suspicion(text)) => Note::Suspicion(text),
-                None => Note::Settled,
-            };
+        for (topic, note) in notes.into_iter().map(decode_note) {
             known.add(topic, note);
         }
         self.changes.send_replace(());
