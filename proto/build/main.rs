@@ -15,7 +15,7 @@ use protox::prost::Message as _;
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "chunks.proto",
     "client.proto",
     "files.proto",
@@ -26,6 +26,7 @@ const FILES: [&str; 12] = [
     "masters.proto",
     "membership.proto",
     "monitor.proto",
+    "queries.proto",
     "session.proto",
     "worker.proto",
 ];

@@ -40,6 +40,7 @@ const CRATES: &[&str] = &[
     "engine",
     "cluster/timeline",
     "cluster/jobs",
+    "cluster/queries",
     "cluster/worker",
     "cluster/master",
     "cluster/sql/service",
