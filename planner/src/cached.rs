@@ -22,6 +22,7 @@ use crate::indexed::{Arguments, Node, is_shallow};
 use crate::lower::physical;
 use crate::parameters::Parameters;
 use crate::prepared::shape::Shape;
+use crate::settings::Placement;
 use crate::steps::{Step, TimedStep};
 use crate::walk::has_expression;
 use crate::write::{Transient, WritePlan};
@@ -49,8 +50,8 @@ pub struct CachedPlan {
 /// What a cached plan does.
 #[derive(Debug)]
 pub enum Action {
-    /// It returns the rows of a query, which has this memory budget.
-    Query(Arc<BatchQuery>, usize),
+    /// It returns the rows of a query, which has this memory budget and this placement.
+    Query(Arc<BatchQuery>, usize, Placement),
     /// It changes rows.
     Write(Arc<WritePlan>),
 }
@@ -59,10 +60,10 @@ impl CachedPlan {
     /// Returns `None` unless the steps are one small query or write that reads only the rows of managed
     /// relations.
     pub(crate) fn of(steps: Vec<TimedStep>, parameters: Parameters) -> Option<Self> {
-        let [TimedStep { step, timeout, semantics }] = <[_; 1]>::try_from(steps).ok()?;
+        let [TimedStep { step, timeout, semantics, .. }] = <[_; 1]>::try_from(steps).ok()?;
         let (action, queries, node) = match step {
-            Step::Batch { query, memory_budget_bytes, analyzed: false } => (
-                Action::Query(Arc::clone(&query), memory_budget_bytes),
+            Step::Batch { query, memory_budget_bytes, analyzed: false, placement } => (
+                Action::Query(Arc::clone(&query), memory_budget_bytes, placement),
                 vec![Arc::clone(&query)],
                 (query, true),
             ),
@@ -103,10 +104,11 @@ impl CachedPlan {
     /// Returns the step of the statement that has these arguments.
     pub fn step(&self, arguments: &Arguments) -> Option<TimedStep> {
         let step = match &self.action {
-            Action::Query(query, memory_budget_bytes) => Step::Batch {
+            Action::Query(query, memory_budget_bytes, placement) => Step::Batch {
                 query: bound(query, arguments).ok()?,
                 memory_budget_bytes: *memory_budget_bytes,
                 analyzed: false,
+                placement: placement.clone(),
             },
             Action::Write(write) => {
                 let mut write = WritePlan::clone(write);
@@ -116,7 +118,9 @@ impl CachedPlan {
                 Step::Write(Box::new(write))
             }
         };
-        Some(TimedStep { step, timeout: self.timeout, semantics: self.semantics })
+        // A cached plan has no job.
+        let pool = rainstorm_base::pool::Pool::default();
+        Some(TimedStep { step, timeout: self.timeout, semantics: self.semantics, pool })
     }
 }
 

@@ -104,6 +104,8 @@ pub enum Step {
         memory_budget_bytes: usize,
         /// Whether to show metrics instead of rows, for EXPLAIN ANALYZE.
         analyzed: bool,
+        /// Where it runs.
+        placement: crate::settings::Placement,
     },
     /// A streaming job: the INSERTs of one step, or one SELECT.
     Job(Box<JobPlan>),
@@ -368,6 +370,8 @@ pub struct TimedStep {
     pub timeout: Option<Duration>,
     /// The dialect, the time zone and the version, which a job's checkpoints record.
     pub semantics: Semantics,
+    /// The pool of its job.
+    pub pool: rainstorm_base::pool::Pool,
 }
 
 /// A planned streaming job.

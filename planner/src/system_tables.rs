@@ -24,7 +24,7 @@ const OF_CLUSTER: [(&str, &str); 14] = [
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
          address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING,
-         clock_skew_ms BIGINT"),
+         clock_skew_ms BIGINT, pool STRING"),
     ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP(3),
          rows_in BIGINT, rows_out BIGINT, checkpoint BIGINT, parallelism INT, generation BIGINT,
          attempt INT, restarts INT, error STRING"),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_base::pool::Pool;
 use rainstorm_base::time::{ClockRef, SystemClock};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_http::AllowedOrigin;
@@ -104,6 +105,9 @@ pub struct ClientAccess {
     /// How many statements of all clients may run while this master leads.
     #[doc(hidden)]
     pub limits: QueryLimits,
+    /// The pool whose jobs and queries this worker runs.
+    #[doc(hidden)]
+    pub pool: Pool,
 }
 
 impl ClientAccess {

@@ -104,6 +104,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "pg-dialect", variable: "RAINSTORM_PG_DIALECT", commands: MASTERS },
     Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: MASTERS },
+    Setting { name: "pool", variable: "RAINSTORM_POOL", commands: &["worker"] },
     Setting { name: "python", variable: "RAINSTORM_PYTHON", commands: ALL },
     Setting { name: "python-functions", variable: "RAINSTORM_PYTHON_FUNCTIONS", commands: ALL },
     Setting { name: "query-limit", variable: "RAINSTORM_QUERY_LIMIT", commands: MASTERS },

@@ -43,7 +43,7 @@ impl Planner {
         let mut own = context::Session::from(&*session);
         let steps = self.plan_script(&mut own, script, cancelled, begin)?;
         *session = own.into();
-        let released = |steps::TimedStep { step, timeout, semantics }| {
+        let released = |steps::TimedStep { step, timeout, semantics, .. }| {
             Some(TimedStep { step: Step::of(step)?, timeout, semantics })
         };
         Ok(steps.into_iter().filter_map(released).collect())

@@ -107,7 +107,7 @@ impl Step {
             Own::Secret(command) => Self::Secret(command),
             Own::User(command) => UserCommand::of(command).map_or_else(only_on_leader, Self::User),
             Own::AnalyzeJob { name } => Self::AnalyzeJob { name },
-            Own::Batch { query, memory_budget_bytes, analyzed } => {
+            Own::Batch { query, memory_budget_bytes, analyzed, .. } => {
                 Self::Batch { query, memory_budget_bytes, analyzed }
             }
             Own::Job(plan) => Self::Job(plan),

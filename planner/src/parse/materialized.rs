@@ -179,10 +179,21 @@ impl StatementParser<'_> {
         } else if self.accept("PARALLELISM") {
             let _ = self.parser.consume_token(&Token::Eq);
             ViewSetting::Parallelism(self.parser.parse_literal_uint()?)
+        } else if self.accept("POOL") {
+            let _ = self.parser.consume_token(&Token::Eq);
+            let span = self.parser.peek_token_ref().span;
+            let name = self.parser.parse_identifier()?.value;
+            ViewSetting::Pool(name.parse().map_err(|expected| {
+                SqlError::at(
+                    SqlErrorCode::InvalidStatement,
+                    span,
+                    format!("invalid pool: {expected}"),
+                )
+            })?)
         } else if let Some(limit) = self.parse_on_error()? {
             ViewSetting::ErrorLimit(limit)
         } else {
-            let expected = "FRESHNESS, HISTORY, ON ERROR, PARALLELISM or SCHEMA";
+            let expected = "FRESHNESS, HISTORY, ON ERROR, PARALLELISM, POOL or SCHEMA";
             return Ok(self.parser.expected(expected, self.parser.peek_token())?);
         };
         Ok(Some(PipelineCommand::Configure(view, setting)))

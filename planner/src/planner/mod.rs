@@ -419,7 +419,7 @@ impl<'a> ScriptPlanner<'a> {
     fn push(&mut self, step: Step) {
         let settings = &self.session.settings;
         let (timeout, semantics) = (settings.statement_timeout(), settings.semantics());
-        self.steps.push(TimedStep { step, timeout, semantics });
+        self.steps.push(TimedStep { step, timeout, semantics, pool: settings.pool() });
     }
 
     /// Returns how long the planning of a statement may take. SET and RESET never time out, except

@@ -93,7 +93,7 @@ impl ScriptPlanner<'_> {
             PipelineCommand::Replace(replacement) => self.replace(replacement, false),
             PipelineCommand::Apply(name) => self.apply(&name.name),
             PipelineCommand::Diff(name) => self.diff(name),
-            PipelineCommand::Configure(name, setting) => self.configure(name, *setting),
+            PipelineCommand::Configure(name, setting) => self.configure(name, setting),
             PipelineCommand::CreateSink(create) => self.create_sink(create),
             PipelineCommand::SuspendSink(name, suspends) => {
                 self.suspend_sink(&name.name, *suspends)
@@ -216,7 +216,7 @@ impl ScriptPlanner<'_> {
             );
         }
         let mut session = self.session.clone();
-        session.settings.keep_parallelism(&old.record.settings).map_err(SqlError::from)?;
+        session.settings.keep_placement(&old.record.settings).map_err(SqlError::from)?;
         // Its jobs and directories are named after the view that it becomes.
         let named = CreateView {
             name: Ident::with_span(create.name.span, &old.table.name),
@@ -331,17 +331,18 @@ impl ScriptPlanner<'_> {
         Ok(())
     }
 
-    fn configure(&mut self, name: &TableName, setting: ViewSetting) -> Result<(), SqlErrors> {
+    fn configure(&mut self, name: &TableName, setting: &ViewSetting) -> Result<(), SqlErrors> {
         self.check_timeline("ALTER MATERIALIZED VIEW … SET", name.name.span)?;
         let view = self.materialized(&name.name, true)?;
         let changed = |record: &Materialization| -> Result<Materialization, SqlError> {
             let mut record = record.clone();
             let mut settings = Settings::of_view(&record.settings, TimelineUse::Reads)?;
-            match setting {
+            match *setting {
                 ViewSetting::Freshness(freshness) => {
                     record.freshness_ms = freshness.as_millis() as u64;
                 }
                 ViewSetting::Parallelism(tasks) => settings.choose_parallelism(tasks)?,
+                ViewSetting::Pool(ref pool) => settings.choose_pool(pool),
                 ViewSetting::ErrorLimit(0) if record.error_limit().is_none() => {}
                 ViewSetting::ErrorLimit(limit) => {
                     self.check_timeline("ON ERROR SKIP", name.name.span)?;

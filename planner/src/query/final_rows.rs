@@ -56,7 +56,8 @@ pub(crate) fn plan_final_rows(
     Ok(match choose(settings.runtime_mode(), &inputs, inputs.are_files, stream, batch)? {
         Planned::Batch(BatchPlan { plan, query }) => {
             let memory_budget_bytes = settings.job_settings().memory_budget_bytes;
-            let step = Step::Batch { query, memory_budget_bytes, analyzed: false };
+            let placement = settings.placement();
+            let step = Step::Batch { query, memory_budget_bytes, analyzed: false, placement };
             (step, plan.schema().as_arrow().clone())
         }
         Planned::Stream((job, schema)) => (Step::Job(Box::new(job)), schema),

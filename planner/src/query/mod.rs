@@ -76,6 +76,7 @@ pub(crate) fn plan_select(
             query: batch.query,
             memory_budget_bytes: settings.job_settings().memory_budget_bytes,
             analyzed: false,
+            placement: settings.placement(),
         },
         Planned::Stream((_, _, job)) => Step::Job(Box::new(job)),
     })

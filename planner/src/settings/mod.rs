@@ -6,6 +6,7 @@
 mod checkpoints;
 mod flink;
 mod keys;
+mod placement;
 mod prepared;
 mod time;
 mod timeline;
@@ -15,6 +16,7 @@ mod view;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_base::pool::{Pool, PoolSlots};
 use rainstorm_base::units;
 pub use rainstorm_base::units::parse_size as parse_memory;
 use rainstorm_core::graph::{JobSettings, RestartStrategy};
@@ -34,6 +36,8 @@ use self::keys::{
     STAYS_OPEN, TIME_ZONE, UNSET,
 };
 pub(crate) use self::keys::{DIALECT, LATE_ROWS_TABLE, ROLE_SETTING, SEARCH_PATH};
+#[doc(hidden)]
+pub use self::placement::Placement;
 pub(crate) use self::timeline::{Cursors, LogRows};
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse, parse_position};
@@ -69,6 +73,8 @@ pub struct Settings {
     fixed_parallelism: Option<usize>,
     /// Whether `parallelism.default` is the number of slots, and not the user's choice.
     is_parallelism_implied: bool,
+    /// The slots that an implied parallelism follows while a script is planned.
+    pool_slots: Option<PoolSlots>,
     /// Older than the current version only for a restored job.
     semantics_version: SemanticsVersion,
     /// Whether expressions are evaluated as they are written.
@@ -204,17 +210,6 @@ impl Settings {
     /// Returns the settings that were set explicitly, to be replayed with [`set`](Self::set).
     pub fn changed(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.values.iter().map(|(key, value)| (*key, value.as_str()))
-    }
-
-    /// Returns `parallelism.default`; `None` leaves it to the cluster. A parallelism that the cluster has chosen is
-    /// at most `pipeline.max-parallelism`.
-    #[must_use]
-    pub fn parallelism(&self) -> Option<usize> {
-        let parallelism =
-            self.fixed_parallelism.or_else(|| self.value(PARALLELISM).parse().ok())?;
-        let is_by_cluster = self.is_parallelism_implied || self.fixed_parallelism.is_some();
-        let key_groups = self.number(MAX_PARALLELISM) as usize;
-        Some(if is_by_cluster { parallelism.min(key_groups) } else { parallelism })
     }
 
     /// Sets whether the present `parallelism.default` is the cluster's number of slots. A view on the
@@ -428,6 +423,7 @@ impl Kind {
     fn check(self, value: &str) -> Result<(), String> {
         let valid = match self {
             Self::String => true,
+            Self::Pool => value.parse::<Pool>().is_ok(),
             Self::Duration => parse_duration(value).is_some(),
             Self::Memory => parse_memory(value).is_some_and(|bytes| bytes > 0),
             Self::Number { min, max } => {
@@ -445,6 +441,7 @@ impl Kind {
     fn expected(self) -> String {
         match self {
             Self::String => "a string".to_owned(),
+            Self::Pool => Pool::EXPECTED.to_owned(),
             Self::Duration => "a duration such as '10 s', '500 ms' or '1 min'".to_owned(),
             Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
             Self::Number { min, max } => format!("an integer from {min} to {max}"),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rainstorm_core::graph::CollectErrorsSpec;
 
+use super::keys::placement::{POOL, WORKER_ROWS};
 use super::keys::view::{ERROR_LIMIT, ERROR_RETENTION, RECURSION_DEPTH, RECURSION_MEMORY};
 use super::keys::{
     CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, PARALLELISM, RUNTIME_MODE, SEARCH_PATH,
@@ -53,11 +54,14 @@ impl Settings {
         self.set(PARALLELISM, &tasks.to_string()).map(drop)
     }
 
-    /// Takes the parallelism from the recorded settings of a view, unless one has been set.
-    pub(crate) fn keep_parallelism(
+    /// Takes the pool and the parallelism from the recorded settings of a view, unless they have been set.
+    pub(crate) fn keep_placement(
         &mut self,
         recorded: &BTreeMap<String, String>,
     ) -> Result<(), InvalidSetting> {
+        if let Some(pool) = recorded.get(POOL.name) {
+            self.values.entry(POOL.name).or_insert_with(|| pool.clone());
+        }
         let is_free = self.is_parallelism_implied || self.parallelism().is_none();
         let tasks = recorded.get(PARALLELISM).and_then(|it| it.parse().ok()).filter(|_| is_free);
         tasks.map_or(Ok(()), |tasks| self.choose_parallelism(tasks))
@@ -119,6 +123,7 @@ impl Settings {
                 .contains(&key)
                 || (follows_slots && key == PARALLELISM)
                 || READ_KEYS.contains(&key)
+                || key == WORKER_ROWS.name
                 || key.starts_with(SETTING_PREFIX)
                 || storage.contains_key(key))
         };

@@ -17,7 +17,7 @@ pub enum PipelineCommand {
     Apply(TableName),
     /// SHOW DIFF, of a draft.
     Diff(Ident),
-    /// ALTER MATERIALIZED VIEW … SET FRESHNESS or SET PARALLELISM.
+    /// ALTER MATERIALIZED VIEW … SET FRESHNESS, PARALLELISM, POOL or ON ERROR.
     Configure(TableName, ViewSetting),
     /// CREATE SINK.
     CreateSink(CreateSink),
@@ -117,12 +117,14 @@ pub struct Replacement {
 
 /// A property of a view that can change without a rebuild.
 #[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ViewSetting {
     /// FRESHNESS.
     Freshness(Duration),
     /// PARALLELISM.
     Parallelism(u64),
+    /// POOL.
+    Pool(rainstorm_base::pool::Pool),
     /// ON ERROR, as the number of errors that the view may have.
     ErrorLimit(u64),
 }

@@ -38,6 +38,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::pool::Pool;
 use rainstorm_base::time::{Clock, Instant};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::JobPositions;
@@ -160,6 +161,12 @@ impl JobRunner {
         self.workers.total_slots() > 0
     }
 
+    /// Returns whether any worker of a pool accepts tasks.
+    #[doc(hidden)]
+    pub fn has_workers_in(&self, pool: &Pool) -> bool {
+        !self.workers.in_pool(pool).is_empty()
+    }
+
     /// Drives a job until it ends or is left to the next leader.
     #[boxed]
     pub async fn drive(
@@ -277,7 +284,7 @@ impl Driver {
         let is_running = manager.state() == JobState::Running;
         let used =
             if is_running { BTreeMap::new() } else { self.runner.jobs.used_slots(&self.job) };
-        let mut workers = self.runner.workers.slots(&used);
+        let mut workers = self.runner.workers.slots_in(&self.job.pool(), &used);
         let lost = self.job.lost_workers();
         if workers.iter().any(|worker| !lost.contains(&worker.worker)) {
             workers.retain(|worker| !lost.contains(&worker.worker));

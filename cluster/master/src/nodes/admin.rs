@@ -123,7 +123,7 @@ impl Admin {
 
     /// Returns whether another worker could take the tasks of this one.
     pub fn can_spare(&self, worker: &WorkerId) -> bool {
-        self.workers.slots(&BTreeMap::new()).iter().any(|other| other.worker != *worker)
+        self.workers.has_substitute(worker)
     }
 
     /// Moves a worker's jobs to other workers, and places no new tasks on it. Returns the ids of

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use rainstorm_base::pool::Pool;
 use rainstorm_core::JobId;
 use rainstorm_core::time::{ClockRef, Instant};
 use rainstorm_jobs::{JobState, Message, PlannedGraph, WorkerId, WorkerSlots};
@@ -12,7 +13,7 @@ use super::workers::Workers;
 use crate::registry::job::Job;
 use crate::registry::jobs::Jobs;
 
-/// The time between two measurements, and thus between two moves in the cluster.
+/// The time between two measurements, and thus between two moves in a pool.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long the loads must be uneven before the first move.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -69,7 +70,7 @@ impl Balancer {
 /// Measures the load of jobs and moves views, until the list of jobs is dropped.
 #[doc(hidden)]
 pub async fn balance(clock: ClockRef, workers: Workers, jobs: Weak<Jobs>) {
-    let mut balancer = Balancer::default();
+    let mut balancers = BTreeMap::<Pool, Balancer>::new();
     loop {
         clock.sleep(INTERVAL).await;
         let Some(jobs) = jobs.upgrade() else { return };
@@ -78,20 +79,25 @@ pub async fn balance(clock: ClockRef, workers: Workers, jobs: Weak<Jobs>) {
         }
         let jobs = jobs.active();
         let mut used = BTreeMap::new();
-        let mut views = Vec::new();
+        let mut views = BTreeMap::<Pool, Vec<_>>::new();
         for job in &jobs {
             job.measure_load(INTERVAL);
             let load = job.load();
-            views.extend(movable(job, &load));
+            views.entry(job.pool()).or_default().extend(movable(job, &load));
             for (worker, load) in load {
                 *used.entry(worker).or_default() += load;
             }
         }
-        let moving = balancer.next_move(clock.instant(), &workers.slots(&used), &views);
-        let job = jobs.iter().find(|job| Some(&job.id) == moving.as_ref());
-        if let Some((job, scalable)) = job.and_then(|job| Some((job, job.scalable()?))) {
-            tracing::info!(job_id = %job.id, "moving the view to a worker with less load");
-            job.send(Message::Rescale(PlannedGraph(Arc::new((*scalable.graph).clone()))));
+        balancers.retain(|pool, _| views.contains_key(pool));
+        for (pool, views) in views {
+            let slots = workers.slots_in(&pool, &used);
+            let moving =
+                balancers.entry(pool).or_default().next_move(clock.instant(), &slots, &views);
+            let job = jobs.iter().find(|job| Some(&job.id) == moving.as_ref());
+            if let Some((job, scalable)) = job.and_then(|job| Some((job, job.scalable()?))) {
+                tracing::info!(job_id = %job.id, "moving the view to a worker with less load");
+                job.send(Message::Rescale(PlannedGraph(Arc::new((*scalable.graph).clone()))));
+            }
         }
     }
 }

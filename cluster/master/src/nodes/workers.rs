@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+use rainstorm_base::pool::{Pool, PoolSlots};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_jobs::{WorkerId, WorkerSlots};
@@ -52,14 +53,43 @@ impl Workers {
 
     /// Lists the workers that accept tasks. `used` has the number of slots in use on each.
     pub fn slots(&self, used: &BTreeMap<WorkerId, usize>) -> Vec<WorkerSlots> {
-        let alive = self.alive();
-        alive
-            .map(|member| {
-                let worker = WorkerId::new(member.id.as_str());
-                let used = used.get(&worker).copied().unwrap_or(0);
-                WorkerSlots { worker, slots: member.slots.max(1), used }
-            })
-            .collect()
+        self.alive().map(|member| slots_of(member, used)).collect()
+    }
+
+    /// Like [`slots`](Self::slots), for the workers of one pool.
+    pub(crate) fn slots_in(
+        &self,
+        pool: &Pool,
+        used: &BTreeMap<WorkerId, usize>,
+    ) -> Vec<WorkerSlots> {
+        self.in_pool(pool).into_iter().map(|member| slots_of(member, used)).collect()
+    }
+
+    /// Lists the workers of a pool that accept tasks.
+    #[doc(hidden)]
+    pub fn in_pool(&self, pool: &Pool) -> Vec<Member> {
+        self.alive().filter(|member| self.pool_of(member) == *pool).collect()
+    }
+
+    /// Returns the slots of the workers that accept tasks, by pool.
+    #[doc(hidden)]
+    pub fn slots_by_pool(&self) -> PoolSlots {
+        let mut slots = BTreeMap::new();
+        for member in self.alive() {
+            *slots.entry(self.pool_of(&member)).or_default() += member.slots.max(1);
+        }
+        PoolSlots(slots)
+    }
+
+    /// Returns whether another worker of the same pool accepts tasks.
+    pub(crate) fn has_substitute(&self, worker: &WorkerId) -> bool {
+        let own = self.membership.members().into_iter().find(|(member, _)| member.id == *worker);
+        let pool = own.map(|(member, _)| self.pool_of(&member)).unwrap_or_default();
+        self.in_pool(&pool).iter().any(|other| other.id != *worker)
+    }
+
+    fn pool_of(&self, member: &Member) -> Pool {
+        self.membership.pool_of(member.uuid, member.incarnation)
     }
 
     /// Lists the workers that are not being drained.
@@ -194,4 +224,9 @@ impl Workers {
             })
             .map(|(member, _)| member)
     }
+}
+
+fn slots_of(member: Member, used: &BTreeMap<WorkerId, usize>) -> WorkerSlots {
+    let used = used.get(&member.id).copied().unwrap_or(0);
+    WorkerSlots { worker: member.id, slots: member.slots.max(1), used }
 }

@@ -15,7 +15,7 @@ use rainstorm_logs::OPERATOR_SEPARATOR;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::monitor::TaskMeasures;
-use rainstorm_sql_service::show::members::table_of_members;
+use rainstorm_sql_service::show::members::{table_of_members, with_pools};
 use rainstorm_sql_service::{PipelineReport, ViewIndex, ViewStatus};
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
@@ -111,12 +111,18 @@ impl<'a, T> Columns<'a, T> {
     }
 }
 
-pub(super) fn members(members: &[MemberStatus], skews: &BTreeMap<String, i64>) -> Rows {
+pub(super) fn members(
+    members: &[MemberStatus],
+    skews: &BTreeMap<String, i64>,
+    membership: &dyn rainstorm_membership::Membership,
+) -> Rows {
     let shown = table_of_members(members)?;
     let names = shown.schema_ref().fields().iter().map(|field| field.name().as_str());
     let skews: Int64Array = members.iter().map(|member| skews.get(&member.name).copied()).collect();
     let skews = ("clock_skew_ms", Arc::new(skews) as ArrayRef);
-    RecordBatch::try_from_iter(names.zip(shown.columns().iter().cloned()).chain([skews]))
+    let rows =
+        RecordBatch::try_from_iter(names.zip(shown.columns().iter().cloned()).chain([skews]))?;
+    with_pools(&rows, members, Some(membership))
 }
 
 pub(super) fn jobs(jobs: &[Job]) -> Rows {

@@ -22,7 +22,9 @@ impl Monitor {
         let leader =
             || self.leader().ok_or_else(|| Status::unavailable("this master is not the leader"));
         Ok(match table {
-            "members" => rows::members(&leader()?.members(), &self.skews.list()),
+            "members" => {
+                rows::members(&leader()?.members(), &self.skews.list(), &*self.node.members)
+            }
             CLOCK_TABLE => {
                 Columns::of(&[self.node.clock.now_ms()]).number("now_ms", &|ms| Some(*ms)).finish()
             }

@@ -26,7 +26,7 @@ use rainstorm_core::Error;
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_http::{HttpConfig, HttpServer};
 use rainstorm_macros::boxed;
-use rainstorm_membership::{Contact, Gossip, GossipThread, MembershipRef, find_cluster};
+use rainstorm_membership::{Contact, Gossip, GossipThread, Member, MembershipRef, find_cluster};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_pgwire::PostgresServer;
@@ -158,8 +158,7 @@ impl Node {
         let Contact { cluster_id, master: first } = listeners.while_joining(search).await?;
         caller.join(cluster_id);
         let own = context::member(&name, &address, identity, &config);
-        let (gossip_thread, socket) = start_gossip_thread(socket)?;
-        let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
+        let (gossip_thread, gossip) = new_gossip(own, cluster_id, socket, &caller, &clock, access)?;
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = route_to_leader(Arc::clone(&members), &caller, &first)?;
         let files = files_config(&data, &members, &caller, &clock);
@@ -184,7 +183,7 @@ impl Node {
         log.start_archiving(&context);
         let parts = monitor(&context, &gossip, &chunks, (master_role.as_ref(), worker.as_ref()));
         let stop = CancellationToken::new();
-        let serving = serve(parts.clone(), &log, listeners, console_url, stop.clone())?;
+        let serving = serve(parts.clone(), worker.as_ref(), &log, listeners, console_url, &stop)?;
         let node = Self {
             context,
             master_role,
@@ -346,8 +345,19 @@ impl Node {
     }
 }
 
-fn start_gossip_thread(socket: UdpSocket) -> Result<(GossipThread, UdpSocket), Error> {
-    GossipThread::start(socket).map_err(|error| Error::io("start the gossip thread", error))
+/// Starts the thread for gossip, and creates the membership that will run on it.
+fn new_gossip(
+    own: Member,
+    cluster_id: Uuid,
+    socket: UdpSocket,
+    caller: &Caller,
+    clock: &ClockRef,
+    access: &ClientAccess,
+) -> Result<(GossipThread, Arc<Gossip>), Error> {
+    let (thread, socket) =
+        GossipThread::start(socket).map_err(|error| Error::io("start the gossip thread", error))?;
+    let gossip = Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone());
+    Ok((thread, Arc::new(gossip.in_pool(access.pool.clone()))))
 }
 
 fn files_config(

@@ -31,6 +31,7 @@ use tonic::transport::Server;
 
 use super::admission::admitted;
 use super::logging::Logging;
+use super::worker_role::WorkerRole;
 use crate::config::{ClientAccess, Config};
 use crate::monitor::{Monitor, http};
 
@@ -157,10 +158,11 @@ async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
 /// Starts serving the node's gRPC services and HTTP routes.
 pub(super) fn serve(
     parts: Monitor,
+    worker_role: Option<&WorkerRole>,
     log: &Logging,
     Listeners { services: listener, metrics, local }: Listeners,
     console_url: Option<String>,
-    stop: CancellationToken,
+    stop: &CancellationToken,
 ) -> Result<JoinHandle<()>, Error> {
     let (context, gossip) = (&parts.node, &parts.gossip);
     let masters = parts.files.clone().map(|files| {
@@ -188,7 +190,7 @@ pub(super) fn serve(
         .layer(InterceptorLayer::new(move |request| guard.guard(&caller, request)))
         .add_routes(with_redirect(http::routes(parts.clone()), console_url))
         .add_service(parts.service())
-        .add_service(gossip.service())
+        .add_service(gossip.current_service())
         .add_service(chunks)
         .add_service(log.service(context))
         .add_optional_service(files)
@@ -203,8 +205,9 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(timeline_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::current_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
-        .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
-    let stopped = stop.cancelled_owned();
+        .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service))
+        .add_optional_service(worker_role.map(WorkerRole::query_service));
+    let stopped = stop.clone().cancelled_owned();
     Ok(rainstorm_base::spawn(async move {
         let open_routes = http::routes(parts.clone());
         let metrics = metrics.map(|listener| rainstorm_base::spawn(http::serve(parts, listener)));

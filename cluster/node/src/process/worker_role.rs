@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_jobs::codec;
+use rainstorm_proto::current::queries::queries_server::QueriesServer;
+use rainstorm_queries::QueryService;
 use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
 
 use crate::context::Context;
@@ -13,6 +15,7 @@ pub(super) struct WorkerRole {
     name: String,
     worker: Worker,
     master: GrpcMaster,
+    queries: QueriesServer<QueryService>,
 }
 
 impl WorkerRole {
@@ -31,8 +34,14 @@ impl WorkerRole {
             functions: codec::functions(&context.clock),
             caller: context.caller.clone(),
         };
+        let WorkerConfig { connectors, functions, caller, .. } = config.clone();
+        let queries = QueryService::server(connectors, functions, caller, slots);
         let worker = Worker::new(config, Arc::new(master.clone()))?;
-        Ok(Self { name: context.name.clone(), worker, master })
+        Ok(Self { name: context.name.clone(), worker, master, queries })
+    }
+
+    pub(super) fn query_service(&self) -> QueriesServer<QueryService> {
+        self.queries.clone()
     }
 
     pub(super) fn worker(&self) -> Worker {

@@ -96,7 +96,7 @@ impl Master {
                 routers: crate::subscription::Routers::default(),
                 turns: Arc::default(),
                 stopped_followers: StoppedFollowers::default(),
-                batch: BatchQueries::new(&statements),
+                batch: BatchQueries::new(&statements, &node, &workers),
                 statements,
                 runner,
                 rescaler: Rescaler::new(&node.clock, &workers, &jobs),

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use rainstorm_base::pool::PoolSlots;
 use rainstorm_base::time::ClockRef;
 use rainstorm_core::ErrorKind;
 use rainstorm_core::connector::timeline::Cursor;
@@ -20,7 +21,7 @@ use tokio::sync::watch;
 
 use crate::events::Stop;
 use crate::planning::usable_slots;
-use crate::small_views::Growth;
+use crate::small_views::ViewSize;
 
 /// The interval at which the number of slots is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +39,7 @@ pub(crate) struct Rescaler {
     workers: Workers,
     jobs: Arc<Jobs>,
     /// The number of usable slots. One task polls it for all jobs.
-    slots: watch::Receiver<usize>,
+    slots: watch::Receiver<PoolSlots>,
 }
 
 impl Rescaler {
@@ -57,9 +58,10 @@ impl Rescaler {
         if jobs.is_empty() {
             return Err(invalid(format!("there is no running INSERT job {name}")));
         }
-        let scale = Scale { asked: Some(parallelism), slots: usable_slots(&self.workers) };
         let mut widest = 0;
         for job in jobs {
+            let slots = usable_slots(&self.workers).of(&job.pool());
+            let scale = Scale { asked: Some(parallelism), slots };
             let width = self.rescale_job(&job, scale, parallelism).await?;
             widest = widest.max(width);
             let clock = &self.clock;
@@ -98,55 +100,58 @@ impl Rescaler {
         Ok(widths(&graph).max().unwrap_or(1))
     }
 
-    /// Adapts a job to the number of slots until it ends, up to the requested parallelism. A small
-    /// view keeps its one task per operator.
+    /// Adapts a job to the number of slots in its pool until it ends, up to the requested parallelism.
+    /// A small view has one task per operator.
     pub(crate) async fn adapt(mut self, job: Weak<Job>) {
         let clock = Arc::clone(&self.clock);
-        let (mut seen, mut due, mut growth) = (0, clock.instant(), None);
+        let (mut seen, mut due, mut size) = (0, clock.instant(), None);
         loop {
             clock.sleep(POLL_INTERVAL).await;
             let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
             let Some(Scalable { scale, graph, .. }) = job.scalable() else { return };
-            let (now, slots) = (clock.instant(), *self.slots.borrow_and_update());
+            let (now, slots) = (clock.instant(), self.slots.borrow_and_update().of(&job.pool()));
             if std::mem::replace(&mut seen, slots) != slots {
                 due = due.max(now + STABILIZATION_TIME);
             }
-            if slots == scale.slots {
+            let mut changes = job.changes();
+            let size = size.get_or_insert_with(|| ViewSize::new(&graph));
+            let may_narrow = scale.slots > 1 && scale.asked.is_none() && size.is_ticked();
+            if may_narrow && size.has_become_small(&job) {
+                tracing::info!(job_id = %job.id, "narrowing the view, whose changes are small");
+                self.fit(&job, Scale { slots: 1, ..scale }).await;
+            } else if slots == scale.slots {
                 tokio::select! {
-                    _ = self.slots.changed() => continue,
+                    _ = self.slots.changed() => {}
+                    _ = changes.changed(), if may_narrow => {}
                     _ = job.ended() => return,
                 }
-            }
-            let mut changes = job.changes();
-            if scale.slots == 1
+            } else if scale.slots == 1
                 && scale.asked.is_none()
-                && growth.get_or_insert_with(|| Growth::new(&graph)).is_small(&job)
+                && size.is_still_small(&job)
                 && !job.state().is_end()
             {
                 // The sender lives in the job.
                 let _ = changes.changed().await;
-                continue;
+            } else if now >= due && job.state() == JobState::Running {
+                due = now + COOLDOWN;
+                tracing::info!(job_id = %job.id, slots, "rescaling the job to the number of slots");
+                self.fit(&job, Scale { slots, ..scale }).await;
             }
-            if now < due || job.state() != JobState::Running {
-                continue;
-            }
-            due = now + COOLDOWN;
-            tracing::info!(job_id = %job.id, slots, "rescaling the job to the number of slots");
-            let scale = Scale { slots, ..scale };
-            if let Err(Stop::Failed(failed)) =
-                self.rescale_job(&job, scale, scale.parallelism()).await
-            {
-                tracing::warn!(job_id = %job.id, error = failed.message, "cannot rescale the job");
-            }
+        }
+    }
+
+    async fn fit(&self, job: &Job, scale: Scale) {
+        if let Err(Stop::Failed(failed)) = self.rescale_job(job, scale, scale.parallelism()).await {
+            tracing::warn!(job_id = %job.id, error = failed.message, "cannot rescale the job");
         }
     }
 }
 
 /// Publishes the number of slots for as long as a rescaler exists.
-async fn poll_slots(clock: ClockRef, workers: Workers, slots: watch::Sender<usize>) {
+async fn poll_slots(clock: ClockRef, workers: Workers, slots: watch::Sender<PoolSlots>) {
     while !slots.is_closed() {
         let now = usable_slots(&workers);
-        slots.send_if_modified(|known| std::mem::replace(known, now) != now);
+        slots.send_if_modified(|known| std::mem::replace(known, now) != *known);
         clock.sleep(POLL_INTERVAL).await;
     }
 }

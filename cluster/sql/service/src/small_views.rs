@@ -9,7 +9,7 @@ use std::time::Duration;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan};
 use rainstorm_core::graph::{JobGraph, OperatorSpec, SourceSpec};
-use rainstorm_jobs::{Manifest, StatePlace};
+use rainstorm_jobs::{JobState, Manifest, StatePlace};
 use rainstorm_master::registry::job::Job;
 use rainstorm_relation::Part;
 use rainstorm_timeline::{Definition, Timeline, Timestamp};
@@ -20,6 +20,10 @@ const STORED_BYTES_MAX: u64 = 4 << 20;
 const ROWS_MAX: u64 = 250_000;
 /// It holds at most this many bytes of state.
 const STATE_BYTES_MAX: u64 = 64 << 20;
+/// A wide view is narrowed only with at most this many bytes of state, so that it does not soon grow again.
+const NARROWED_BYTES_MAX: u64 = STATE_BYTES_MAX / 2;
+/// Each time that a view is narrowed, the next time needs this many times as many small ticks.
+const PATIENCE_FACTOR: u64 = 32;
 
 /// Returns the inputs of a job, if all of them are followed by ticks.
 fn ticked_inputs(graph: &JobGraph) -> Option<Vec<Arc<Definition>>> {
@@ -46,25 +50,55 @@ pub(crate) async fn starts_small(
     }))
 }
 
-/// Watches a running job until it is no longer a small view.
-pub(crate) struct Growth {
+/// Watches whether the running job of a view is small.
+pub(crate) struct ViewSize {
+    is_ticked: bool,
     is_small: bool,
     /// Whether its state is no reason to rescale it. A recursion runs in one task, so more tasks would not
     /// divide its state, which would only be restored and written again.
     is_recursive: bool,
     /// The rows that it had read at the last look.
     rows: Option<u64>,
+    /// The number of consecutive small ticks after which it is narrowed.
+    patience: u64,
 }
 
-impl Growth {
+impl ViewSize {
     pub(crate) fn new(graph: &JobGraph) -> Self {
         let mut operators = graph.stages.iter().flat_map(|stage| &stage.chain);
         let is_recursive = operators.any(|node| matches!(node.spec, OperatorSpec::Recursion(_)));
-        Self { is_small: ticked_inputs(graph).is_some(), is_recursive, rows: None }
+        let is_ticked = ticked_inputs(graph).is_some();
+        Self { is_ticked, is_small: is_ticked, is_recursive, rows: None, patience: 1 }
+    }
+
+    /// Returns whether the job is that of a view with only managed inputs.
+    pub(crate) fn is_ticked(&self) -> bool {
+        self.is_ticked
+    }
+
+    /// Returns whether a job with several tasks per operator must be narrowed now.
+    pub(crate) fn has_become_small(&mut self, job: &Job) -> bool {
+        let has_little_state = || {
+            // Spilled state is only in the size of a checkpoint.
+            let stored = job.describe().checkpoints.into_iter().rev().map(|last| last.state_bytes);
+            stored
+                .take(2)
+                .chain([job.progress().state_bytes])
+                .all(|bytes| bytes <= NARROWED_BYTES_MAX)
+        };
+        let has_become_small = job.small_ticks() >= self.patience
+            && job.state() == JobState::Running
+            && has_little_state();
+        if has_become_small {
+            self.is_small = true;
+            self.rows = None;
+            self.patience = self.patience.saturating_mul(PATIENCE_FACTOR);
+        }
+        has_become_small
     }
 
     /// Returns whether the job is still small. It is called after a checkpoint, at most once a second.
-    pub(crate) fn is_small(&mut self, job: &Job) -> bool {
+    pub(crate) fn is_still_small(&mut self, job: &Job) -> bool {
         let progress = job.progress();
         // An adopted job reports all its earlier rows with its first checkpoint.
         let rows = Some(progress.rows_in).filter(|_| job.freshness().as_of_ms.is_some());

@@ -266,6 +266,9 @@ pub(crate) struct Worker {
     /// Capacity of the worker, which sets the default parallelism of jobs (default: the number of cores)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=SLOTS_MAX))]
     pub(crate) slots: Option<u32>,
+    /// Run only the jobs, views and queries whose setting 'pool' has this name
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    pub(crate) pool: rainstorm_base::pool::Pool,
     /// Address to listen on; port 0 picks a free port. Non-loopback addresses require a cluster key
     #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,

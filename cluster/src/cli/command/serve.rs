@@ -198,7 +198,9 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node> {
             logs: arguments.logs.config(),
             ..Config::new(data, arguments.listen)
         };
-        match Node::start_with(config, context.access.clone()).await {
+        let mut access = context.access.clone();
+        access.pool = arguments.pool.clone();
+        match Node::start_with(config, access).await {
             Err(StartError::Identity(IdentityError::InUse { .. })) if arguments.data.is_none() => {}
             started => return started.map_err(|error| CliError::from_error(&error)),
         }

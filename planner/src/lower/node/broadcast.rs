@@ -54,7 +54,7 @@ impl Lowering<'_> {
             *rows <= SMALL_ROWS_MAX
                 && estimated_rows(large) >= LARGE_ROWS_MIN.max(*rows as f64 * LARGER_FACTOR)
         };
-        // The large side waits until the small one has ended, so a shared source would never end.
+        // The large side waits until the small one has ended, so a shared source would deadlock.
         small.properties.bounded
             && table.connector == DEFAULT_CONNECTOR
             && self.sites.is_scanned_once(&table)

@@ -1,7 +1,7 @@
 //! Lowers VALUES without a connector of its own.
 //!
 //! A `datagen` source generates the row numbers, and one CASE per column maps each number to its
-//! value. The row of the clock comes from an operator whose source has no rows and never ends.
+//! value. The row of the clock comes from an operator whose source is unbounded and has no rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

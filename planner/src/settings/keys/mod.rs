@@ -1,5 +1,7 @@
 //! The declaration of every setting: its key, type, default and description.
 
+pub(super) mod placement;
+mod storage;
 pub(super) mod time;
 pub(super) mod transaction;
 pub(super) mod view;
@@ -17,6 +19,8 @@ pub(super) struct Key {
 pub(super) enum Kind {
     /// Any string.
     String,
+    /// The name of a pool of workers.
+    Pool,
     /// A duration. For timeouts and periods, zero means never.
     Duration,
     /// A memory size.
@@ -84,42 +88,12 @@ pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
 pub(super) const KEYS: &[Key] = &[
-    Key {
-        name: "azure.account-key",
-        default: "",
-        kind: Kind::Reference,
-        description: "account key for checkpoints on Azure; unset: AZURE_STORAGE_KEY",
-    },
-    Key {
-        name: "azure.account-name",
-        default: "",
-        kind: Kind::String,
-        description: "storage account for checkpoints on Azure; unset: AZURE_STORAGE_ACCOUNT",
-    },
-    Key {
-        name: "azure.anonymous",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on Azure are reached without credentials",
-    },
-    Key {
-        name: "azure.endpoint",
-        default: "",
-        kind: Kind::String,
-        description: "URL of the blob service for checkpoints; unset: AZURE_STORAGE_ENDPOINT",
-    },
-    Key {
-        name: "azure.instance-credentials",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on Azure use the identity of each node",
-    },
-    Key {
-        name: "azure.sas-token",
-        default: "",
-        kind: Kind::Reference,
-        description: "SAS token for checkpoints on Azure; unset: AZURE_STORAGE_SAS_TOKEN",
-    },
+    storage::AZURE_ACCOUNT_KEY,
+    storage::AZURE_ACCOUNT_NAME,
+    storage::AZURE_ANONYMOUS,
+    storage::AZURE_ENDPOINT,
+    storage::AZURE_INSTANCE_CREDENTIALS,
+    storage::AZURE_SAS_TOKEN,
     Key {
         name: BUFFER_TIMEOUT,
         default: "5 ms",
@@ -144,36 +118,11 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::OneOf(&["streaming", "batch", "automatic"]),
         description: "engine that runs a query: streaming, batch, or an automatic choice",
     },
-    Key {
-        name: "gcs.anonymous",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on gs:// are reached without credentials",
-    },
-    Key {
-        name: "gcs.endpoint",
-        default: "",
-        kind: Kind::String,
-        description: "URL of the service for checkpoints on gs://; unset: STORAGE_EMULATOR_HOST",
-    },
-    Key {
-        name: "gcs.instance-credentials",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on gs:// use the service account of each node",
-    },
-    Key {
-        name: "gcs.service-account-key",
-        default: "",
-        kind: Kind::Reference,
-        description: "JSON key for checkpoints on gs://; unset: GOOGLE_APPLICATION_CREDENTIALS",
-    },
-    Key {
-        name: "gcs.token",
-        default: "",
-        kind: Kind::Reference,
-        description: "bearer token for checkpoints on gs://; unset: GOOGLE_OAUTH_ACCESS_TOKEN",
-    },
+    storage::GCS_ANONYMOUS,
+    storage::GCS_ENDPOINT,
+    storage::GCS_INSTANCE_CREDENTIALS,
+    storage::GCS_SERVICE_ACCOUNT_KEY,
+    storage::GCS_TOKEN,
     Key {
         name: SCHEDULER,
         default: "adaptive",
@@ -195,6 +144,7 @@ pub(super) const KEYS: &[Key] = &[
             -1: the default",
     },
     Key { name: NAME, default: "", kind: Kind::String, description: "name of the job" },
+    placement::POOL,
     Key {
         name: READ_CONSISTENCY,
         default: "session",
@@ -306,72 +256,17 @@ pub(super) const KEYS: &[Key] = &[
         ]),
         description: "how a job restarts after a transient failure, such as a lost worker",
     },
-    Key {
-        name: "s3.access-key",
-        default: "",
-        kind: Kind::Reference,
-        description: "access key for checkpoints on S3; unset: AWS_ACCESS_KEY_ID",
-    },
-    Key {
-        name: "s3.anonymous",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on S3 are reached without credentials",
-    },
-    Key {
-        name: "s3.checksum-algorithm",
-        default: "",
-        kind: Kind::OneOf(&["sha256"]),
-        description: "checksum of writes of checkpoints on S3; unset: if the bucket requires one",
-    },
-    Key {
-        name: "s3.endpoint",
-        default: "",
-        kind: Kind::String,
-        description: "URL of the S3 service for checkpoints; unset: AWS_ENDPOINT_URL",
-    },
-    Key {
-        name: "s3.instance-credentials",
-        default: "false",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether checkpoints on S3 use the role of each node",
-    },
-    Key {
-        name: "s3.path.style.access",
-        default: "",
-        kind: Kind::OneOf(&["true", "false"]),
-        description: "whether the bucket is in the path of URLs; unset: if an endpoint is set",
-    },
-    Key {
-        name: "s3.region",
-        default: "",
-        kind: Kind::String,
-        description: "region of the bucket for checkpoints; unset: AWS_REGION",
-    },
-    Key {
-        name: "s3.secret-key",
-        default: "",
-        kind: Kind::Reference,
-        description: "secret key for checkpoints on S3; unset: AWS_SECRET_ACCESS_KEY",
-    },
-    Key {
-        name: "s3.session-token",
-        default: "",
-        kind: Kind::Reference,
-        description: "token of temporary keys for checkpoints on S3",
-    },
-    Key {
-        name: "s3.sse.kms.key-id",
-        default: "",
-        kind: Kind::String,
-        description: "KMS key that encrypts checkpoints on S3; unset: AWS_SSE_KMS_KEY_ID",
-    },
-    Key {
-        name: "s3.sse.type",
-        default: "",
-        kind: Kind::OneOf(&["none", "sse-s3", "sse-kms", "aes256", "aws:kms"]),
-        description: "encryption of checkpoints on S3; unset: AWS_SERVER_SIDE_ENCRYPTION",
-    },
+    storage::S3_ACCESS_KEY,
+    storage::S3_ANONYMOUS,
+    storage::S3_CHECKSUM_ALGORITHM,
+    storage::S3_ENDPOINT,
+    storage::S3_INSTANCE_CREDENTIALS,
+    storage::S3_PATH_STYLE_ACCESS,
+    storage::S3_REGION,
+    storage::S3_SECRET_KEY,
+    storage::S3_SESSION_TOKEN,
+    storage::S3_SSE_KMS_KEY_ID,
+    storage::S3_SSE_TYPE,
     Key {
         name: ROLE_SETTING,
         default: "none",
@@ -403,6 +298,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::OneOf(&["error", "wrap"]),
         description: "on integer overflow: error fails the query, wrap wraps around as in Flink",
     },
+    placement::WORKER_ROWS,
     Key {
         name: EMPTY_AGGREGATES,
         default: "false",

@@ -18,6 +18,7 @@ fn settings() -> Vec<String> {
     let rows = KEYS.iter().map(|key| {
         let values = match key.kind {
             Kind::String => "string".to_owned(),
+            Kind::Pool => "name".to_owned(),
             Kind::Duration => "duration".to_owned(),
             Kind::Memory => "size".to_owned(),
             Kind::Number { min, max } => format!("integer, {min} to {max}"),

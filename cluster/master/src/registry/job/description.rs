@@ -57,7 +57,7 @@ impl Job {
         let failed = status.checkpoints.back().filter(|last| !last.error.is_empty());
         let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
-        let waits = status.waits(state).then(|| "waiting for a worker".to_owned());
+        let waits = status.waits(state).then(|| status.load.pool.awaited());
         let waits = waits.or_else(|| self.waits_for_sink());
         let waits = waits_for_source.or(waits);
         let mut watermarks = late_rows::by_table(status.tasks.values());

@@ -64,6 +64,7 @@ impl Job {
 
     /// Records that the sinks have published a checkpoint.
     pub(crate) fn checkpoint_published(&self, epoch: Epoch) {
+        self.measure_tick();
         let status = &mut *self.status();
         let as_of_ms = status.as_of_ms(epoch);
         let has_backlog = epoch.0 <= status.last_with_backlog;

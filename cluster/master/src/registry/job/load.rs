@@ -1,8 +1,9 @@
-//! The load that a job puts on its workers, in slots.
+//! The pool of a job, and the load that it puts on its workers, in slots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_base::pool::Pool;
 use rainstorm_jobs::WorkerId;
 
 use super::Job;
@@ -11,9 +12,16 @@ use super::Job;
 const SLOTS_PER_CORE: f64 = 32.0;
 /// The time in which an earlier measurement loses about two thirds of its weight.
 const SMOOTHING: Duration = Duration::from_secs(30);
+/// A small tick reads and writes at most this many rows together.
+const SMALL_TICK_ROWS: u64 = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Load {
+    pub(super) pool: Pool,
+    /// The rows that had been read and written at the last checkpoint.
+    rows: u64,
+    /// How many small ticks there have been since the last large one.
+    small_ticks: u64,
     /// The worker of the first subtasks. They run all single tasks, and read the small changes of a view.
     first_worker: Option<WorkerId>,
     /// The busy time of all tasks at the last measurement.
@@ -24,6 +32,36 @@ pub(super) struct Load {
 }
 
 impl Job {
+    /// Sets the pool whose workers run the job.
+    #[doc(hidden)]
+    pub fn set_pool(&self, pool: Pool) {
+        self.status().load.pool = pool;
+    }
+
+    /// Returns the pool whose workers run the job.
+    #[doc(hidden)]
+    pub fn pool(&self) -> Pool {
+        self.status().load.pool.clone()
+    }
+
+    /// Returns how many small ticks there have been since the last large one.
+    #[doc(hidden)]
+    pub fn small_ticks(&self) -> u64 {
+        self.status().load.small_ticks
+    }
+
+    /// Measures the tick whose checkpoint has just been committed.
+    pub(super) fn measure_tick(&self) {
+        let progress = self.progress();
+        let rows = progress.rows_in + progress.rows_out;
+        let load = &mut self.status().load;
+        match rows.saturating_sub(std::mem::replace(&mut load.rows, rows)) {
+            0 => {}
+            1..=SMALL_TICK_ROWS => load.small_ticks += 1,
+            _ => load.small_ticks = 0,
+        }
+    }
+
     /// Lets the job move to workers with less load.
     #[doc(hidden)]
     pub fn allow_moves(&self) {

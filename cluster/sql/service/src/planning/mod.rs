@@ -315,7 +315,7 @@ impl ScriptPlanner {
         let restored = || saved.iter().filter(|(key, _)| !own.contains_key(*key));
         settings::restore(&mut session, restored());
         let (settings, slots) = (changed(&session), usable_slots(&self.workers));
-        default_parallelism(&mut session, slots)?;
+        let first_slots = default_parallelism(&mut session, &slots)?;
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (accounts, needs) = (self.accounts(request).await?, Needs::default());
         let ((planner, host), script) =
@@ -328,14 +328,13 @@ impl ScriptPlanner {
         connect_sink(request, &session, &mut steps)?;
         let is_implied = reset_script_state(&mut session);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
-        let semantics = jobs.map(|timed| timed.semantics).collect();
+        let (semantics, pools) = jobs.map(|timed| (timed.semantics, timed.pool.clone())).unzip();
         let step_semantics = steps.iter().map(|timed| timed.semantics).collect();
         let timeouts = steps.iter().map(|timed| timed.timeout).collect();
         let steps: Vec<_> = steps.into_iter().map(|timed| timed.step).collect();
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
         reset_restored(&mut session, restored());
-        let by_slots = is_implied && reset_default_parallelism(&mut session, slots);
         let replan_inputs = Arc::new(ReplanInputs {
             session: before,
             request: request.clone(),
@@ -343,7 +342,8 @@ impl ScriptPlanner {
             inferred: inference.tables(),
             choices: inference.choices(),
             slots,
-            by_slots,
+            pools,
+            by_slots: is_implied && reset_default_parallelism(&mut session, first_slots),
             adapts: session.settings.adapts(),
         });
         let catalog = to_definitions(&session.catalog.inherited_in_use());

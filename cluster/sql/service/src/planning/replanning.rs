@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_base::pool::{Pool, PoolSlots};
 use rainstorm_core::ErrorKind;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_filesystem::infer::InferredTables;
@@ -28,7 +29,9 @@ pub(crate) struct ReplanInputs {
     /// What the planner has chosen for it.
     pub(crate) choices: PlanChoices,
     /// The number of slots when it was planned.
-    pub(crate) slots: usize,
+    pub(crate) slots: PoolSlots,
+    /// The pool of each of its jobs.
+    pub(super) pools: Vec<Pool>,
     /// Whether its parallelism defaulted to the number of slots.
     pub(crate) by_slots: bool,
     /// Whether its jobs are rescaled when the number of slots changes.
@@ -36,9 +39,15 @@ pub(crate) struct ReplanInputs {
 }
 
 impl ReplanInputs {
-    /// Returns the scale of one of its jobs, as first planned.
-    pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
-        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
+    /// Returns the pool of the job with this number.
+    pub(crate) fn pool_of(&self, number: usize) -> Pool {
+        self.pools.get(number - 1).cloned().unwrap_or_default()
+    }
+
+    /// Returns the scale of the job with this number, as first planned.
+    pub(crate) fn scale_of(&self, number: usize, graph: &JobGraph) -> Scale {
+        let slots = self.slots.of(&self.pool_of(number));
+        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The settings that a session has only for the time of one script.
 
+use rainstorm_base::pool::PoolSlots;
 use rainstorm_core::ErrorKind;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_jobs::Failure;
@@ -10,9 +11,11 @@ use rainstorm_planner::settings::{PARALLELISM_MAX, TimelineUse};
 /// The setting for the number of tasks per operator.
 const PARALLELISM: &str = "parallelism.default";
 
-/// Returns the number of slots that one job can use. A large cluster has more than the greatest parallelism.
-pub(crate) fn usable_slots(workers: &Workers) -> usize {
-    workers.total_slots().clamp(1, PARALLELISM_MAX as usize)
+/// Returns the number of slots that one job can use. A large pool has more than the greatest parallelism.
+pub(crate) fn usable_slots(workers: &Workers) -> PoolSlots {
+    let mut slots = workers.slots_by_pool();
+    slots.0.values_mut().for_each(|slots| *slots = (*slots).min(PARALLELISM_MAX as usize));
+    slots
 }
 
 /// Resets the parallelism if it is the number of slots, which is the script's default and not the
@@ -32,19 +35,25 @@ pub(super) fn reset_script_state(session: &mut Session) -> bool {
     session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
     session.settings.use_timeline(TimelineUse::None);
     session.settings.imply_parallelism(false);
+    session.settings.follow_slots(None);
     session.client = rainstorm_planner::pg_catalog::Client::default();
     is_implied
 }
 
-/// Uses the number of slots as the parallelism if the session has none.
-pub(super) fn default_parallelism(session: &mut Session, slots: usize) -> Result<(), Failure> {
+/// Uses the number of slots in the session's pool as the parallelism if the session has none. Returns that number.
+pub(super) fn default_parallelism(
+    session: &mut Session,
+    slots: &PoolSlots,
+) -> Result<usize, Failure> {
     let is_implied = session.settings.parallelism().is_none();
+    let own_slots = slots.of(&session.settings.pool());
     if is_implied {
-        let set = session.settings.set(PARALLELISM, &slots.to_string());
+        session.settings.follow_slots(Some(slots.clone()));
+        let set = session.settings.set(PARALLELISM, &own_slots.to_string());
         set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
     }
     session.settings.imply_parallelism(is_implied);
-    Ok(())
+    Ok(own_slots)
 }
 
 /// Applies the settings of a restored job. One that this release no longer knows is ignored.

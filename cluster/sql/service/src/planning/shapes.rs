@@ -19,7 +19,7 @@ impl ScriptPlanner {
         let ReplanInputs { session, request, slots, .. } = &*planned.replan_inputs;
         let (mut session, script) = (session.clone(), script_of(request));
         session.settings.use_timeline(timeline_use(request));
-        default_parallelism(&mut session, *slots).ok()?;
+        default_parallelism(&mut session, slots).ok()?;
         let planner = self.planner.with_accounts(&planned.accounts, &planned.needs);
         let (statement, values) = (statement.clone(), values.to_vec());
         let plan = self.call(move |_| {

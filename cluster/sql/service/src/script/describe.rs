@@ -20,7 +20,7 @@ use crate::planning::is_durable;
 use crate::secrets::NAME_COLUMN;
 use crate::show::analyze::PLAN_COLUMN;
 use crate::show::jobs;
-use crate::show::members::table_of_members;
+use crate::show::members::{table_of_members, with_pools};
 use crate::users;
 use crate::users::tokens::{TOKEN_COLUMN, token_rows};
 
@@ -67,7 +67,8 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         Step::Rows(rows) => rows.schema(),
         Step::ShowJobs => jobs::rows(&[])?.schema(),
         Step::ShowMembers => {
-            table_of_members(&[]).map_err(|error| Error::compute("list members", error))?.schema()
+            let rows = table_of_members(&[]).and_then(|rows| with_pools(&rows, &[], None));
+            rows.map_err(|error| Error::compute("list members", error))?.schema()
         }
         Step::Secret(SecretCommand::Show) => strings(NAME_COLUMN),
         Step::User(UserCommand::Show) => users::rows_of([])?.schema(),

@@ -82,10 +82,10 @@ impl ScriptRun {
                 Err(stop) => return Err(stop),
             }
             if warning_due.is_some_and(|due| due <= next_progress)
-                && !self.scripts.runner.has_workers()
+                && !self.scripts.runner.has_workers_in(&job.pool())
             {
                 warning_due = None;
-                send(events, Event::Warning(self.no_workers(plan))).await?;
+                send(events, Event::Warning(self.no_workers(job, plan))).await?;
             }
         }
     }
@@ -111,7 +111,10 @@ impl ScriptRun {
         }
     }
 
-    fn no_workers(&self, plan: &JobPlan) -> String {
+    fn no_workers(&self, job: &Job, plan: &JobPlan) -> String {
+        if self.scripts.runner.has_workers() || !job.pool().is_default() {
+            return format!("waiting for a worker in pool '{}'", job.pool());
+        }
         let slots = plan.graph.stages.iter().map(|stage| stage.parallelism).max().unwrap_or(0);
         let plural = if slots == 1 { "" } else { "s" };
         let address = &self.scripts.node.address;

@@ -163,7 +163,7 @@ impl Scripts {
             (Action::Write(write), _, Input::Values(rows)) => {
                 run.write(Arc::clone(write), Rows::Given(rows), client, alterations).boxed().await
             }
-            (Action::Query(query, _), Some(node), Input::Arguments(arguments)) => {
+            (Action::Query(query, ..), Some(node), Input::Arguments(arguments)) => {
                 run.query(node, &arguments, query.plan.schema().inner()).await
             }
             (Action::Write(write), Some(node), Input::Arguments(arguments))

@@ -45,6 +45,7 @@ impl ScriptRun {
         let (job, messages) =
             scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
         job.set_user(self.started_by.as_deref());
+        job.set_pool(self.replan_inputs.pool_of(number));
         if self.is_view {
             // The retries of a failed view would displace other jobs from the list.
             scripts.pipelines.views.note_job(&job).inspect(|earlier| scripts.jobs.unlist(earlier));
@@ -121,7 +122,7 @@ impl ScriptRun {
             return Ok(Scalable { replanner, graph: Arc::clone(graph), scale: record.scale });
         }
         let mut graph = self.with_stored_ids(number, &plan.graph, config).await?;
-        let planned = self.replan_inputs.scale_of(&plan.graph);
+        let planned = self.replan_inputs.scale_of(number, &plan.graph);
         // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for
         // from its default.
         let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);

@@ -11,6 +11,7 @@ use rainstorm_core::Error;
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::graph::BatchQuery;
 use rainstorm_core::time::Zone;
+use rainstorm_planner::settings::Placement;
 use rainstorm_planner::steps::{JobPlan, Step};
 use rainstorm_planner::syntax::SecretCommand;
 use rainstorm_planner::transaction::LockMode;
@@ -24,7 +25,7 @@ use crate::events::{Events, Stop, send, show};
 use crate::limits::Permit;
 use crate::planning::is_durable;
 use crate::secrets;
-use crate::show::members::table_of_members;
+use crate::show::members::{table_of_members, with_pools};
 use crate::show::{analyze, jobs as show_jobs};
 
 /// Returns whether the rows of the next step go to this one, and not to the client.
@@ -114,8 +115,8 @@ impl ScriptRun {
             Step::User(command) => self.user_step(command, events).boxed().await,
             Step::ShowMembers => self.show_members(events).await,
             Step::AnalyzeJob { name } => self.analyze_job(&name, events).await,
-            Step::Batch { query, memory_budget_bytes, analyzed } => {
-                self.query(query, (memory_budget_bytes, analyzed), timeout, zone, events)
+            Step::Batch { query, memory_budget_bytes, analyzed, placement } => {
+                self.query(query, (memory_budget_bytes, analyzed, placement), timeout, zone, events)
                     .boxed()
                     .await
             }
@@ -158,7 +159,9 @@ impl ScriptRun {
     }
 
     async fn show_members(&self, events: &Events) -> Result<(), Stop> {
-        let rows = table_of_members(&self.scripts.admin.members())
+        let members = self.scripts.admin.members();
+        let rows = table_of_members(&members)
+            .and_then(|rows| with_pools(&rows, &members, Some(&*self.scripts.node.members)))
             .map_err(|error| Error::compute("list members", error))?;
         show(events, rows.schema(), vec![rows]).await
     }
@@ -172,7 +175,7 @@ impl ScriptRun {
     async fn query(
         &self,
         mut query: Arc<BatchQuery>,
-        (memory_budget_bytes, analyzed): (usize, bool),
+        (memory_budget_bytes, analyzed, placement): (usize, bool, Placement),
         timeout: Option<Duration>,
         zone: Zone,
         events: &Events,
@@ -188,6 +191,7 @@ impl ScriptRun {
             query,
             connectors,
             memory_budget_bytes,
+            placement,
             analyzed,
             timeout,
             name,

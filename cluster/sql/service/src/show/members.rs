@@ -7,6 +7,7 @@ use arrow::array::{
     UInt64Array,
 };
 use arrow::error::ArrowError;
+use rainstorm_membership::{Membership, boot_of};
 use rainstorm_proto::membership::MemberStatus;
 
 /// Returns a row per member.
@@ -37,4 +38,25 @@ pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowEr
         ("zone", text(|member| member.zone.clone())),
         ("admin_state", Arc::new(admin_states.collect::<StringArray>())),
     ])
+}
+
+/// Appends the column `pool` to the rows of `members`. It is NULL for a node that is no worker.
+///
+/// # Errors
+/// As [`table_of_members`].
+#[doc(hidden)]
+pub fn with_pools(
+    rows: &RecordBatch,
+    members: &[MemberStatus],
+    membership: Option<&dyn Membership>,
+) -> Result<RecordBatch, ArrowError> {
+    let pool = |member: &MemberStatus| {
+        let pool = membership?.pool_of(member.uuid.parse().ok()?, boot_of(member.incarnation));
+        (member.slots > 0).then(|| pool.to_string())
+    };
+    let pools: ArrayRef = Arc::new(members.iter().map(pool).collect::<StringArray>());
+    let fields = rows.schema_ref().fields().iter().zip(rows.columns());
+    let columns = fields
+        .map(|(field, column)| (field.name().as_str(), Arc::clone(column), field.is_nullable()));
+    RecordBatch::try_from_iter_with_nullable(columns.chain([("pool", pools, true)]))
 }

@@ -211,9 +211,13 @@ impl Pipelines {
             notices.send_restart(job, events).await?;
             notices.send_rows_read(job, title(catalog, view), events).await?;
         }
+        let pool = job.as_ref().map(|job| job.pool());
+        let has_workers = pool
+            .as_ref()
+            .map_or(self.runner.has_workers(), |pool| self.runner.has_workers_in(pool));
         let reason = job
             .and_then(|job| job.waits_for_source().or_else(|| job.waits_for_sink()))
-            .or_else(|| (!self.runner.has_workers()).then(|| "waiting for a worker".to_owned()))
+            .or_else(|| (!has_workers).then(|| pool.unwrap_or_default().awaited()))
             .or_else(|| {
                 lock(&build.notes).retried_error.as_ref().map(|it| format!("waiting: {it}"))
             })

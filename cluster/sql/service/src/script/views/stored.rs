@@ -28,8 +28,12 @@ use crate::script::pipelines::Pipelines;
 use crate::upgrade;
 
 /// The settings that ALTER MATERIALIZED VIEW changes.
-const ALTERABLE: [&str; 3] =
-    ["execution.checkpointing.interval", "parallelism.default", Materialization::ERROR_LIMIT];
+const ALTERABLE: [&str; 4] = [
+    "pool",
+    "execution.checkpointing.interval",
+    "parallelism.default",
+    Materialization::ERROR_LIMIT,
+];
 /// How long a stopped job may take to release its name.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new build waits for the release of the leases of earlier builds.
