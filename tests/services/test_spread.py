@@ -1,7 +1,9 @@
-"""The subtasks of views divide large changes, while workers join and leave. SEED repeats a run."""
+"""Views and queries divide their work, while workers join and leave. SEED repeats a run."""
 
 import random
+import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -55,3 +57,22 @@ def test_views_equal_their_queries_on_a_changing_number_of_workers(rainstorm):
             for number, query in enumerate(QUERIES):
                 found = Counter(session.insist(f"SELECT * FROM v{number}"))
                 assert found == Counter(session.insist(query)), query
+
+
+@pytest.mark.long
+def test_a_query_that_loses_a_worker_before_its_first_row_runs_again(rainstorm):
+    database = Database(rainstorm, workers=3)
+    with closing(database.connect()) as connection, ThreadPoolExecutor(1) as thread:
+        connection.execute("""CREATE TABLE f (n BIGINT, part BIGINT) PARTITIONED BY (part)
+            WITH ('connector' = 'filesystem', 'path' = 'sdfs:///f', 'format' = 'parquet');
+            INSERT INTO f SELECT n, n % 12 FROM generate_series(1, 60000) AS g (n);
+            SET 'table.exec.batch.worker-rows' = '0'""")
+        slow = "length(md5(repeat(CAST(n AS STRING), 3000))) = 32"
+        query = f"SELECT n % 5 AS k, COUNT(*) AS c FROM f WHERE {slow} GROUP BY 1 ORDER BY 1"
+        plan = connection.execute(f"EXPLAIN ANALYZE {query.replace('3000', '1')}").fetchall()
+        assert "on 3 workers" in str(plan)
+        rows = thread.submit(lambda: connection.execute(query).fetchall())
+        time.sleep(0.2)
+        assert not rows.done()
+        rainstorm.kill_node(random.Random(SEED).choice(database.workers))
+        assert rows.result() == [(k, 12000) for k in range(5)]

@@ -4,6 +4,7 @@ mod clock;
 mod join_order;
 mod limit;
 mod monitor;
+mod placement;
 mod rescale;
 mod restart;
 mod semantics;

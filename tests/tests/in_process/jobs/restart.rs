@@ -1,9 +1,7 @@
 //! Jobs that are restarted under the same name.
 
 use std::cell::Cell;
-use std::path::Path;
 
-use rainstorm_cluster::node::{Config, Node};
 use rainstorm_proto::client::{
     CancelJobRequest, ExecuteRequest, Progress, RemoveSavepointRequest, Restore, SavepointRequest,
 };
@@ -248,21 +246,11 @@ async fn a_query_that_does_not_fit_the_checkpoint_is_refused() {
 }
 
 /// Starts a worker beside that of the testbed.
-async fn worker(testbed: &Testbed, data: &Path) -> Node {
-    let config = Config {
-        master: false,
-        join: vec![testbed.address()],
-        slots: Some(1),
-        ..Config::new(data.to_owned(), "127.0.0.1:0".parse().expect("address"))
-    };
-    Node::start(config).await.expect("worker")
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_move_when_a_worker_leaves() {
     let testbed = Testbed::with_slots(1).await;
     let directory = tempfile::tempdir().expect("a directory");
-    let second = worker(&testbed, directory.path()).await;
+    let second = testbed.add_worker(directory.path(), "default").await;
     let settings = [("execution.checkpointing.interval", "1 h"), ("parallelism.default", "2")];
     let named = ExecuteRequest { job_name: "moved".into(), ..script(&numbers(2000, 2000)) };
     let (begun, stop) = tokio::sync::oneshot::channel();
@@ -294,7 +282,7 @@ async fn tasks_move_when_a_worker_leaves() {
 async fn a_job_resumes_by_itself_when_a_worker_is_lost() {
     let testbed = Testbed::with_slots(1).await;
     let directory = tempfile::tempdir().expect("a directory");
-    let second = worker(&testbed, directory.path()).await;
+    let second = testbed.add_worker(directory.path(), "default").await;
     let text = numbers(2000, 2000);
     let settings = [("execution.checkpointing.interval", "100 ms"), ("parallelism.default", "2")];
     let named = with(ExecuteRequest { job_name: "lost".into(), ..script(&text) }, &settings);
@@ -335,11 +323,18 @@ async fn one_file_is_read_by_all_and_resumes_at_another_parallelism() {
     let one = [("parallelism.default", "1")];
     assert!(testbed.run(with(script(&fill), &one)).await.finished);
 
-    let copy = format!("{tables} INSERT INTO copied SELECT n FROM numbers;");
+    // The condition makes the job last much longer than its first checkpoint.
+    let copy =
+        format!("{tables} INSERT INTO copied SELECT n FROM numbers WHERE MD5(REPEAT(s, 4)) <> '';");
     let named = ExecuteRequest { job_name: "copy".into(), ..script(&copy) };
     let settings = [("execution.checkpointing.interval", "10 ms"), ("parallelism.default", "2")];
-    let checkpointed = |_: &Answer, progress: &Progress| progress.epoch >= 1;
-    let answer = testbed.run_until(with(named.clone(), &settings), checkpointed).await;
+    // The first report of progress could come after the job has finished.
+    let cancel = async {
+        testbed.until("copy", |job| job.epoch >= 1).await;
+        let request = CancelJobRequest { job_id: "copy".into() };
+        testbed.client().cancel_job(request).await.expect("it runs");
+    };
+    let (answer, ()) = tokio::join!(testbed.run(with(named.clone(), &settings)), cancel);
     let cancelled = testbed.wait_for(&answer.jobs[0], &["cancelled"]).await;
     assert!(cancelled.rows_in < 60_000, "stopped midway: {cancelled:?}");
     let restore = Some(Restore { epoch: 0 });

@@ -1,18 +1,20 @@
 //! A cluster inside the test's process: one node that is both master and worker.
 
 use std::io::Cursor;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::pretty::pretty_format_batches;
-use rainstorm_cluster::node::{Config, Node};
+use rainstorm_cluster::node::{ClientAccess, Config, Node};
 use rainstorm_core::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteRequest, Failed, ListJobsRequest, Progress, RowsStarted};
+use rainstorm_proto::client::{
+    ExecuteRequest, Failed, Job, ListJobsRequest, Progress, RowsStarted,
+};
 use tonic::transport::Channel;
 
 /// The result of a script.
@@ -27,6 +29,7 @@ pub(crate) struct Answer {
     pub(crate) warnings: Vec<String>,
     pub(crate) started: Option<RowsStarted>,
     pub(crate) batches: Vec<RecordBatch>,
+    pub(crate) skipped_rows: u64,
     pub(crate) finished: bool,
     pub(crate) failed: Option<Failed>,
 }
@@ -59,6 +62,41 @@ impl Testbed {
         let mut config = Config { slots: Some(2), ..Config::new(data.path().join("data"), listen) };
         configure(&mut config);
         Self { node: Node::start(config.clone()).await.expect("node"), config, data }
+    }
+
+    /// Starts a worker with one slot, which is named after its data directory.
+    pub(crate) async fn add_worker(&self, data: &Path, pool: &str) -> Node {
+        let config = Config {
+            name: data.file_name().map(|name| name.to_string_lossy().replace('.', "")),
+            master: false,
+            join: vec![self.address()],
+            slots: Some(1),
+            ..Config::new(data.to_owned(), "127.0.0.1:0".parse().expect("address"))
+        };
+        let mut access = ClientAccess::default();
+        access.pool = pool.parse().expect("the name of a pool");
+        Node::start_with(config, access).await.expect("worker")
+    }
+
+    /// Waits until a job is in some condition, and returns it.
+    pub(crate) async fn until(&self, id: &str, is_met: impl Fn(&Job) -> bool) -> Job {
+        loop {
+            if let Some(job) = self.job(id).await.filter(&is_met) {
+                return job;
+            }
+            SystemClock.sleep(Duration::from_millis(2)).await;
+        }
+    }
+
+    /// Waits until some job or query is listed in a state.
+    pub(crate) async fn until_listed(&self, state: &str) {
+        loop {
+            let jobs = self.client().list_jobs(ListJobsRequest::default()).await.expect("jobs");
+            if jobs.get_ref().jobs.iter().any(|job| job.state == state) {
+                return;
+            }
+            SystemClock.sleep(Duration::from_millis(20)).await;
+        }
     }
 
     pub(crate) async fn restart(self) -> Self {
@@ -110,7 +148,7 @@ impl Testbed {
                     }
                 }
                 Event::Progress(progress) if until(&answer, &progress) => break,
-                Event::Progress(_) => {}
+                Event::Progress(progress) => answer.skipped_rows = progress.skipped_rows,
                 Event::Finished(_) => answer.finished = true,
                 Event::Failed(failed) => answer.failed = Some(failed),
             }
@@ -141,7 +179,7 @@ impl Testbed {
         answer.batches.first().map_or(0, |rows| rows.column(0).as_primitive::<Int64Type>().value(0))
     }
 
-    pub(crate) async fn job(&self, id: &str) -> Option<rainstorm_proto::client::Job> {
+    pub(crate) async fn job(&self, id: &str) -> Option<Job> {
         let mut client = self.client();
         let jobs =
             client.list_jobs(ListJobsRequest::default()).await.expect("jobs").into_inner().jobs;
@@ -149,7 +187,7 @@ impl Testbed {
     }
 
     /// Waits until a job has one of these states, and fails where it ends in another one.
-    pub(crate) async fn wait_for(&self, id: &str, states: &[&str]) -> rainstorm_proto::client::Job {
+    pub(crate) async fn wait_for(&self, id: &str, states: &[&str]) -> Job {
         loop {
             if let Some(job) = self.job(id).await {
                 if states.contains(&job.state.as_str()) {

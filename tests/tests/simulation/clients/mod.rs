@@ -85,7 +85,9 @@ impl Client {
         self.world.trace(&self.name, sql);
         if self.session.is_none() {
             let mut session = Session::open(&self.leaders);
-            for (key, value) in [("read.on-timeout", "error")].iter().chain(self.settings) {
+            let worker_rows = self.world.pick(&["0", "1000", "1000"]).expect("a value");
+            let own = [("read.on-timeout", "error"), ("table.exec.batch.worker-rows", worker_rows)];
+            for (key, value) in own.iter().chain(self.settings) {
                 session.set(key, Some(value)).await.expect("a valid setting");
             }
             self.session = Some(session);

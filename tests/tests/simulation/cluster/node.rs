@@ -16,6 +16,7 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::link::Links;
 use rainstorm_net::refusals::Refusals;
 use rainstorm_net::route::Route;
+use rainstorm_queries::QueryService;
 use rainstorm_sql_service::{self as sql, Master};
 use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
 use tokio::io::DuplexStream;
@@ -89,11 +90,13 @@ impl Node {
             functions: codec::functions(&self.clock()),
             caller: self.caller(),
         };
+        let WorkerConfig { connectors, functions, caller, slots, .. } = config.clone();
         let worker = Worker::new(config, Arc::new(GrpcMaster::new(leader))).expect("a worker");
         let services = rainstorm_net::listen::tuned(Server::builder())
             .add_service(worker.current_service())
             .add_service(worker.notices_service())
-            .add_service(worker.outbox_service());
+            .add_service(worker.outbox_service())
+            .add_service(QueryService::server(connectors, functions, caller, slots));
         let links = Links {
             own: self.caller(),
             refusals: Refusals::new(self.clock()),
