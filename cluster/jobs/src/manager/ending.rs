@@ -51,14 +51,13 @@ impl JobManager {
         self.stop_tasks(now, effects);
         self.restart_at = now;
         let why = match &self.next_graph {
-            Some(next) if Arc::ptr_eq(&next.0, &self.graph) => "its watermark is being reset",
-            Some(next) if widths(&next.0).eq(widths(&self.graph)) => {
-                "it is moving to a worker with less load"
-            }
-            Some(_) => "it is being rescaled",
-            None => "one of its workers is being drained",
+            Some(next) if Arc::ptr_eq(&next.0, &self.graph) => Some("its watermark is being reset"),
+            // Views adapt to their load routinely. That must not look like a fault to those who watch restarts.
+            Some(_) if self.view.is_some() => None,
+            Some(_) => Some("it is being rescaled"),
+            None => Some("one of its workers is being drained"),
         };
-        self.failure = Some(Failure::new(ErrorKind::Unavailable, why));
+        self.failure = why.map(|why| Failure::new(ErrorKind::Unavailable, why));
         self.enter(JobState::Restarting, effects);
     }
 
@@ -153,8 +152,4 @@ impl JobManager {
             self.enter(if failed { JobState::Failed } else { JobState::Cancelled }, effects);
         }
     }
-}
-
-fn widths(graph: &rainstorm_core::graph::JobGraph) -> impl Iterator<Item = usize> {
-    graph.stages.iter().map(|stage| stage.parallelism)
 }
