@@ -10,7 +10,7 @@ use rainstorm_core::{OperatorId, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use rainstorm_runtime::state::file::Selection;
-use rainstorm_runtime::state::{Merger, SpilledDelta, StateKind, StateTables, gather};
+use rainstorm_runtime::state::{Merger, SlotBounds, SpilledDelta, StateKind, StateTables, gather};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::snapshots::state_files::{
@@ -48,13 +48,20 @@ struct File {
     /// The in-memory size of its rows.
     row_bytes: usize,
     has_tombstones: bool,
+    /// Present if it has only rows of deltas.
+    slots: Option<SlotBounds>,
 }
 
 impl File {
     fn new(reference: StateReference, tables: &StateTables) -> Self {
         let mut kinds = tables.iter().map(|(_, table)| table.kind);
         let has_tombstones = kinds.any(|kind| matches!(kind, StateKind::Tombstones { .. }));
-        Self { reference, row_bytes: bytes_of(tables), has_tombstones }
+        Self {
+            reference,
+            row_bytes: bytes_of(tables),
+            has_tombstones,
+            slots: SlotBounds::of(tables),
+        }
     }
 }
 
@@ -240,6 +247,9 @@ async fn merge_files(
     let (mut merger, mut merged) = (Merger::default(), Vec::new());
     let mut live = merger.older(newest)?;
     for file in files.iter().rev() {
+        if file.slots.as_ref().is_some_and(|slots| merger.has_deleted(slots)) {
+            continue;
+        }
         let tables = state_files::read(&*writer.store, &file.reference, &Selection::all()).await?;
         live.splice(..0, merger.older(tables)?);
         if bytes_of(&live) >= PART_BYTES {
@@ -374,6 +384,22 @@ mod tests {
         let void = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![slots.len() as u64]]);
         chain.append(vec![void, delta], &writer).await.unwrap();
         assert_eq!(chain.first_due(0), Some(0));
+    }
+
+    #[tokio::test]
+    async fn a_file_is_read_for_a_merge_only_if_one_of_its_rows_may_be_live() {
+        const ROWS: u64 = 100_000;
+        for (deleted, is_read) in [(ROWS - 1, true), (ROWS, false)] {
+            let writer = PartWriter::new(Arc::new(LossyStore::default()), String::new());
+            let (mut chain, mut random) = (DeltaChain::default(), StdRng::seed_from_u64(3));
+            let values = (0..ROWS).map(|_| random.random()).collect();
+            let delta = table(StateKind::Delta { subtask: 0 }, [values, (0..ROWS).collect()]);
+            chain.append(vec![delta], &writer).await.unwrap();
+            let tombstones = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![deleted]]);
+            chain.append(vec![tombstones], &writer).await.unwrap();
+            let empty = PartWriter::new(Arc::new(LossyStore::default()), String::new());
+            assert_eq!(chain.rewrite(&empty).await.is_err(), is_read);
+        }
     }
 
     #[tokio::test]

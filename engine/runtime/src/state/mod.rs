@@ -19,7 +19,7 @@ pub(crate) mod memory;
 pub(crate) mod spill;
 pub(crate) mod table;
 
-pub use checkpoint::merge::{Merger, StateTables, gather};
+pub use checkpoint::merge::{Merger, SlotBounds, StateTables, gather};
 pub use checkpoint::reader::StateReader;
 pub(crate) use checkpoint::reader::StateUpgrade;
 #[doc(hidden)]

@@ -15,14 +15,42 @@ const GATHERED_BYTES: usize = 1 << 20;
 /// Tables of several operators and subtasks, in the order in which they were written.
 pub type StateTables = Vec<(OperatorId, StateTable)>;
 
+/// The operator, the subtask, and the table's name and version.
+type TableKey = (OperatorId, u32, String, u16);
+
+/// The first and last slots of some deltas.
+#[derive(Debug, Clone)]
+pub struct SlotBounds(Vec<(TableKey, u64, u64)>);
+
+impl SlotBounds {
+    /// Returns the bounds of tables, if all are deltas with rows.
+    #[must_use]
+    pub fn of(tables: &StateTables) -> Option<Self> {
+        let bounds = |(operator, table): &(OperatorId, StateTable)| {
+            let StateKind::Delta { subtask } = table.kind else { return None };
+            let slots = numbers(table.rows.columns().last()).ok()?;
+            let key = (*operator, subtask, table.name.clone(), table.version);
+            Some((key, *slots.iter().min()?, *slots.iter().max()?))
+        };
+        tables.iter().map(bounds).collect::<Option<_>>().map(Self)
+    }
+}
+
 /// Merges a chain of deltas from newest to oldest, retaining only the tombstones in memory.
 #[derive(Debug, Default)]
 pub struct Merger {
-    /// By operator, subtask, and the table's name and version.
-    deleted: BTreeMap<(OperatorId, u32, String, u16), SlotSet>,
+    deleted: BTreeMap<TableKey, SlotSet>,
 }
 
 impl Merger {
+    /// Returns whether no row of some older deltas is live, so that they need not be read.
+    #[must_use]
+    pub fn has_deleted(&self, bounds: &SlotBounds) -> bool {
+        bounds.0.iter().all(|(key, first, last)| {
+            self.deleted.get(key).is_some_and(|deleted| deleted.covers(*first, *last))
+        })
+    }
+
     /// Takes tables that are older than all previous ones, and returns their live rows.
     ///
     /// # Errors

@@ -39,8 +39,13 @@ impl SlotSet {
     }
 
     pub(crate) fn contains(&self, slot: u64) -> bool {
-        let next = self.0.partition_point(|slots| slots.end <= slot);
-        self.0.get(next).is_some_and(|slots| slots.start <= slot)
+        self.covers(slot, slot)
+    }
+
+    /// Returns whether it contains two slots and all between them.
+    pub(crate) fn covers(&self, first: u64, last: u64) -> bool {
+        let next = self.0.partition_point(|slots| slots.end <= first);
+        self.0.get(next).is_some_and(|slots| slots.start <= first && last < slots.end)
     }
 
     /// Returns one row for each range.
