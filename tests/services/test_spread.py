@@ -21,6 +21,8 @@ QUERIES = [
     FROM a JOIN b ON a.k = b.id LEFT JOIN b c ON c.id = b.k GROUP BY c.v""",
 ]
 SHIFT = "UPDATE a SET k = (k + 1) % 2500"
+# It changes few rows, but they join many.
+FAN_OUT = "UPDATE b SET v = (v + 1) % 100, k = (k + 1) % 2500 WHERE id % 3 > 0"
 
 
 def change(pick):
@@ -51,7 +53,7 @@ def test_views_equal_their_queries_on_a_changing_number_of_workers(rainstorm):
                 step(worker)
             # Only the first subtasks see the small change, but all look up its row afterwards.
             small = f"UPDATE b SET v = v + 1 WHERE id BETWEEN 10 AND {pick.randint(20, 30)}"
-            for statement in (SHIFT, small, SHIFT, change(pick)):
+            for statement in (SHIFT, small, FAN_OUT, SHIFT, change(pick)):
                 session.insist(statement)
                 session.insist("FLUSH")
             for number, query in enumerate(QUERIES):

@@ -29,7 +29,7 @@ const WAIT: Duration = Duration::from_secs(1);
 const MERGE_VIEW_PARTS: usize = 32;
 const MERGE_TABLE_PARTS: usize = 1024;
 const MERGE_BYTES: u64 = 4 << 20;
-/// Changes are written to the files once they have this many parts in files, or this many bytes.
+/// Changes are written to the files once this many of them have parts in files, or they have this many bytes.
 const FLUSH_FILES: usize = 16;
 const FLUSH_BYTES: u64 = 32 << 20;
 /// The same once all relations together have this many bytes of changes in memory.
@@ -102,11 +102,12 @@ struct Sizes {
 impl Sizes {
     fn of<'a>(changes: impl Iterator<Item = &'a Arc<Change>>) -> Self {
         let mut sizes = Self::default();
-        for part in changes.flat_map(|change| &change.parts) {
-            let (bytes, is_inline) = (part.bytes(), matches!(part, Part::Rows(_)));
-            sizes.bytes += bytes;
-            sizes.files += usize::from(!is_inline);
-            sizes.inline_bytes += if is_inline { bytes } else { 0 };
+        for change in changes {
+            let inline = change.parts.iter().filter(|part| matches!(part, Part::Rows(_)));
+            sizes.bytes += change.parts.iter().map(Part::bytes).sum::<u64>();
+            sizes.inline_bytes += inline.clone().map(Part::bytes).sum::<u64>();
+            // The subtasks of a view write one file each, which must not hasten its flush.
+            sizes.files += usize::from(inline.count() < change.parts.len());
         }
         sizes
     }

@@ -365,6 +365,13 @@ impl Timeline {
         changes.flat_map(|change| &change.parts).map(Part::rows).sum()
     }
 
+    /// Estimates the rows of a relation at a timestamp.
+    #[doc(hidden)]
+    pub fn estimated_rows(&self, url: &str, at: Timestamp) -> u64 {
+        let snapshot = self.shared().state.current(url).and_then(|relation| relation.snapshot(at));
+        snapshot.map_or(0, |snapshot| snapshot.estimated_rows())
+    }
+
     /// Returns whether a managed relation on which a view depends has changed after a timestamp.
     pub fn has_changed(&self, url: &str, after: Timestamp) -> bool {
         self.changes_of_ancestors(url).iter().any(|changed| *changed.borrow() > after)

@@ -21,6 +21,12 @@ use super::view_plan::may_divide;
 const CHANGED_ROWS_MIN: u64 = 16 << 10;
 /// The same in the simulation, whose tables have few rows.
 const SIMULATED_ROWS_MIN: u64 = 2;
+/// A change that needs more matches for each row than this to be large has too few keys to divide.
+const FAN_OUT_MAX: u64 = 256;
+/// If a joined source has a change for this many of its rows, their matches lie in most blocks of another.
+const ROWS_PER_CHANGE_MAX: u64 = 64;
+/// Finding a scattered match costs at least as much as reading this many changed rows.
+const MATCH_COST: u64 = 4;
 
 /// The sources of an attempt whose subtasks can divide their changes.
 #[derive(Debug, Default)]
@@ -81,8 +87,24 @@ impl Divisible {
         at: Timestamp,
     ) -> Option<DividedTick> {
         let rows_min = environment::current().map_or(CHANGED_ROWS_MIN, |_| SIMULATED_ROWS_MIN);
-        self.tick(Some(previous), |source| {
-            timeline.changed_rows(source.relation.url(), previous, at) >= rows_min
+        let changed = |source: &Source| timeline.changed_rows(source.relation.url(), previous, at);
+        self.tick(Some(previous), |source| changed(source) >= rows_min).or_else(|| {
+            // A smaller change may still join many rows.
+            let joined = || self.0.iter().filter(|source| source.is_joined);
+            let may_be_large = |source: &Source| {
+                source.is_joined && changed(source).saturating_mul(FAN_OUT_MAX) >= rows_min
+            };
+            joined().find(|source| may_be_large(source))?;
+            let rows = |source: &Source| timeline.estimated_rows(source.relation.url(), at);
+            let largest = joined().max_by_key(|source| rows(source))?;
+            let joins_many = |source: &Source| {
+                let (changed, own) = (changed(source), rows(source).max(1));
+                own / ROWS_PER_CHANGE_MAX <= changed
+                    && changed.saturating_mul(rows(largest) / own) >= rows_min / MATCH_COST
+            };
+            let tick =
+                self.tick(Some(previous), |source| may_be_large(source) && joins_many(source))?;
+            Some(DividedTick { scanned: Some(largest.id), ..tick })
         })
     }
 
@@ -93,7 +115,8 @@ impl Divisible {
     ) -> Option<DividedTick> {
         let sources =
             self.0.iter().filter(|source| is_divided(source)).map(|source| source.id).collect();
-        Some(DividedTick { sources, previous }).filter(|tick| !tick.sources.is_empty())
+        Some(DividedTick { sources, previous, scanned: None })
+            .filter(|tick| !tick.sources.is_empty())
     }
 }
 

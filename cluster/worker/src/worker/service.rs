@@ -91,6 +91,7 @@ impl worker_server::Worker for Worker {
         let divided = (!request.divided_sources.is_empty()).then(|| DividedTick {
             sources: request.divided_sources.iter().copied().map(OperatorId).collect(),
             previous: request.previous_tick.map(Timestamp),
+            scanned: request.scanned_source.map(OperatorId),
         });
         self.commanded(request.attempt.as_ref())?.trigger(
             trigger,

@@ -18,6 +18,9 @@ pub struct DividedTick {
     pub sources: BTreeSet<OperatorId>,
     /// The tick that all tasks have completed last; `None` at the first tick.
     pub previous: Option<Timestamp>,
+    /// Present if the changes are few, but have many matches in this source of a delta join.
+    /// The subtasks then divide a scan of that source, and each reads all changes.
+    pub scanned: Option<OperatorId>,
 }
 
 /// The part of some work that one subtask does.

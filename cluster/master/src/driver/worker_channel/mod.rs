@@ -211,6 +211,7 @@ impl WorkerChannel {
             tick: tick.map(|tick| tick.0),
             time_ms: tick.and_then(|tick| tick.lead(now)).map(|_| now),
             divided_sources: divided.iter().flat_map(|tick| &tick.sources).map(|id| id.0).collect(),
+            scanned_source: divided.as_ref().and_then(|tick| tick.scanned).map(|id| id.0),
             previous_tick: divided.and_then(|tick| tick.previous).map(|tick| tick.0),
         };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)

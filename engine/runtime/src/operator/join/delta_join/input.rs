@@ -43,7 +43,8 @@ impl Tick {
                 undo = self.undo(index, wanted.as_deref()).await?;
             }
             let mut found = None;
-            if let Some(wanted) = wanted.as_ref().filter(|_| !self.is_first) {
+            let must_scan = self.is_first || self.scanned_share(index).is_some();
+            if let Some(wanted) = wanted.as_ref().filter(|_| !must_scan) {
                 let (columns, keys) = (&wanted.columns, wanted.keys.columns());
                 found = match &sample {
                     Some(sample) => input.look_up_some(columns, keys, sample.rows_per_key).await,

@@ -162,8 +162,9 @@ impl DeltaJoin {
             division: Division::Whole,
             count,
         };
-        if divided.is_some() && parallelism > 1 {
-            tick.division = tick.divide(Share { number: subtask, of: parallelism })?;
+        if let Some(divided) = divided.filter(|_| parallelism > 1) {
+            let share = Share { number: subtask, of: parallelism };
+            tick.division = tick.divide(share, divided.scanned)?;
         }
         Ok((subtask == 0 || tick.division != Division::Whole).then_some(tick))
     }

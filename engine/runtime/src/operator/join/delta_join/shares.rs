@@ -4,11 +4,11 @@
 //! by the keys of one join, and the joins above it only look up rows that have not changed.
 
 use futures::StreamExt as _;
-use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::share::Share;
 use rainstorm_core::delta_join::DeltaNode;
 use rainstorm_core::graph::OperatorSpec;
+use rainstorm_core::{OperatorId, Result};
 
 use super::chunk::Side;
 use super::{Rows, Tick};
@@ -18,7 +18,7 @@ use super::{Rows, Tick};
 pub(super) enum Division {
     /// The first subtask does all the work.
     Whole,
-    /// The rows of the input with this index, at the first tick.
+    /// The rows of the input with this index, which has no changes. It is scanned, and never looked up.
     Scan(usize, Share),
     /// The rows of both sides of one join. Each side has the address of its node, and its keys.
     Keys([(usize, Vec<usize>); 2], Share),
@@ -56,8 +56,8 @@ fn list_inputs(node: &DeltaNode, is_additive: bool, inputs: &mut Vec<(usize, boo
 
 impl Tick {
     /// Chooses the division of the tick. All subtasks make the same choice.
-    pub(super) fn divide(&self, share: Share) -> Result<Division> {
-        if !self.is_first {
+    pub(super) fn divide(&self, share: Share, scanned: Option<OperatorId>) -> Result<Division> {
+        if !self.is_first && scanned.is_none() {
             return self.divide_changes(&self.plan.root, share);
         }
         let mut inputs = Vec::new();
@@ -66,8 +66,15 @@ impl Tick {
             |index: &usize| inputs.iter().filter(|(other, _)| other == index).count() == 1;
         let additive =
             inputs.iter().filter(|(_, is_additive)| *is_additive).map(|(index, _)| *index);
-        let largest =
-            additive.filter(is_used_once).max_by_key(|index| self.inputs[*index].estimated_rows());
+        let is_chosen = |index: &usize| {
+            scanned.is_none_or(|id| {
+                self.plan.inputs[*index].id == id && !self.inputs[*index].has_changes()
+            })
+        };
+        let largest = additive
+            .filter(is_used_once)
+            .filter(is_chosen)
+            .max_by_key(|index| self.inputs[*index].estimated_rows());
         Ok(largest.map_or(Division::Whole, |index| Division::Scan(index, share)))
     }
 

@@ -301,7 +301,8 @@ fn delta_join(query: &Query, tables: &[Table], chunk_bytes: usize) -> DeltaJoin 
         watermark: None,
         query: None,
     };
-    let plan = Plan { inputs: vec![source; tables.len()], root: query.plan() };
+    let input = |id| SourceSpec { id: OperatorId(id), ..source.clone() };
+    let plan = Plan { inputs: (0..tables.len() as u64).map(input).collect(), root: query.plan() };
     let inputs = tables.iter().map(|table| Box::new(table.clone()) as Box<dyn IndexedInput>);
     let memory = Arc::new(MemoryBudget::new(1 << 30));
     DeltaJoin { chunk_bytes, ..DeltaJoin::new(plan, inputs.collect(), &context(0, 1), &memory) }
@@ -398,6 +399,7 @@ proptest! {
         query in query().prop_filter("a join", |query| matches!(query, Query::Join(_))),
         ticks in prop::collection::vec((prop::collection::vec(edit(), 0..7), any::<bool>(), 0..3_usize), 2..6),
         has_index in any::<bool>(),
+        scanned in prop::option::of(0..TABLES as u64),
     ) {
         let tables: Vec<_> = (0..TABLES).map(|_| Table { has_index, ..Table::default() }).collect();
         let subtask = |number| {
@@ -412,7 +414,8 @@ proptest! {
             for (table, rows) in tables.iter().zip(&rows) {
                 lock(&table.versions).push(rows.clone());
             }
-            let divided = DividedTick { sources: [OperatorId(0)].into(), previous: u64::checked_sub(at, 1).map(Timestamp) };
+            let previous = u64::checked_sub(at, 1).map(Timestamp);
+            let divided = DividedTick { sources: [OperatorId(0)].into(), previous, scanned: previous.and(scanned).map(OperatorId) };
             for join in subtasks.iter().cycle().skip(first).take(3) {
                 add_changes(join, Timestamp(at), is_divided.then_some(&divided), &mut result);
             }
