@@ -79,12 +79,13 @@ fn scans_of(query: &BatchQuery) -> Vec<Scan> {
     scans
 }
 
-/// Returns the URL and the snapshot of the managed relation whose rows a scan reads.
+/// Returns the URL and the snapshot of the managed relation that a scan reads in this way.
 fn snapshot_of<'a>(
     spec: &SourceSpec,
+    reads: Reads,
     connectors: &'a ConnectorContext,
 ) -> Option<(String, &'a Snapshot)> {
-    let mark = ManagedScan::of(&spec.options).ok()?.filter(|mark| mark.reads == Reads::Rows)?;
+    let mark = ManagedScan::of(&spec.options).ok()?.filter(|mark| mark.reads == reads)?;
     let rows = connectors.storage.extension::<StatementRows>()?.0.get(mark.relation.url())?;
     Some((mark.relation.url().to_owned(), rows.snapshot_for(spec)?))
 }
@@ -98,7 +99,8 @@ fn reads_files(spec: &SourceSpec) -> bool {
 }
 
 async fn estimated_rows(spec: &SourceSpec, connectors: &ConnectorContext) -> Option<u64> {
-    if let Some((_, snapshot)) = snapshot_of(spec, connectors) {
+    let managed = |reads| snapshot_of(spec, reads, connectors);
+    if let Some((_, snapshot)) = managed(Reads::Rows).or_else(|| managed(Reads::Files)) {
         return Some(snapshot.estimated_rows());
     }
     let source = reads_files(spec).then(|| connector::source(spec, connectors))?.ok()?;
@@ -115,7 +117,7 @@ fn snapshots_of(
     let mut snapshots = HashMap::new();
     for (spec, _) in scans {
         let scheme = spec.options.get("path").and_then(|path| path.split_once("://"));
-        if let Some((url, snapshot)) = snapshot_of(spec, connectors) {
+        if let Some((url, snapshot)) = snapshot_of(spec, Reads::Rows, connectors) {
             snapshots
                 .insert(url, serde_json::to_string(snapshot).map_err(|error| error.to_string())?);
         } else if !reads_files(spec) || scheme.is_none_or(|(scheme, _)| scheme == "file") {

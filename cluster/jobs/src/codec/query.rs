@@ -62,7 +62,11 @@ pub fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuer
         // The bytes come from `encode`, so only prost's limit of 100 nested messages refuses them.
         let node = LogicalPlanNode::decode(&*query.plan).map_err(|_| too_deep())?;
         let plan = node.try_into_logical_plan(functions, &codec);
-        let plan = plan.map_err(|error| Error::compute("decode a query", error))?;
+        let failed = |error| Error::compute("decode a query", error);
+        let mut plan = plan.map_err(failed)?;
+        if shape_of(&plan)? != query.shape {
+            plan = with_flat_unions(plan).map_err(failed)?;
+        }
         let shape = shape_of(&plan)?;
         if shape != query.shape {
             return Err(Error::Invalid(format!(
@@ -72,6 +76,18 @@ pub fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuer
         }
         Ok(BatchQuery { plan: plan.into(), parallelism: (query.parallelism as usize).max(1) })
     })
+}
+
+/// Restores the unions of many inputs, which the decoder builds from unions of two.
+fn with_flat_unions(plan: LogicalPlan) -> DataFusionResult<LogicalPlan> {
+    let flat = plan.replace_up_with_subqueries(|mut node| {
+        let LogicalPlan::Union(union) = &mut node else { return Ok(Transformed::no(node)) };
+        if let Some(LogicalPlan::Union(first)) = union.inputs.first().map(Arc::as_ref) {
+            union.inputs = [&first.inputs, &union.inputs[1..]].concat();
+        }
+        Ok(Transformed::yes(node))
+    });
+    Ok(flat?.data)
 }
 
 fn too_deep() -> Error {

@@ -37,6 +37,7 @@ const DIVIDED: &[&str] = &[
     "SELECT COUNT(*) FROM f WHERE NOT EXISTS (SELECT 1 FROM a WHERE a.id = f.n)",
     "SELECT COUNT(*) FROM f JOIN b ON f.n < b.g",
     "SELECT COUNT(*), SUM(n) FROM (SELECT n FROM f UNION SELECT k FROM a) AS u",
+    "SELECT SUM(n) FROM (SELECT n FROM f UNION ALL SELECT k FROM a UNION ALL SELECT g FROM b) AS u",
     "SELECT COUNT(*) FROM (SELECT n FROM f LIMIT 100) AS first_rows",
     "SELECT part, n % 2, COUNT(*) FROM f GROUP BY ROLLUP (part, n % 2) ORDER BY 1, 2",
     "SELECT t, COUNT(*) FROM (SELECT UNNEST(tags) AS t FROM a) AS u GROUP BY t ORDER BY t",
@@ -46,6 +47,7 @@ const DIVIDED: &[&str] = &[
 const WHOLE: &[&str] = &[
     "SELECT MAX(r) FROM (SELECT RANK() OVER (PARTITION BY part ORDER BY n) AS r FROM f) AS ranked",
     "SELECT part, ARRAY_AGG(n ORDER BY n DESC)[1] FROM f GROUP BY part ORDER BY 1",
+    "SELECT k, ARRAY_AGG(id)[1] FROM a WHERE k < 5 GROUP BY k ORDER BY 1",
     "SELECT COUNT(*) FROM f WHERE n > (SELECT AVG(k) FROM a)",
 ];
 
@@ -218,5 +220,6 @@ async fn a_view_with_little_state_narrows_after_a_small_change() {
     assert_eq!(cluster.rows("INSERT INTO t VALUES (0, ''); SELECT SUM(c) FROM v").await, "70001");
     cluster.until(width, "1").await;
     assert_eq!(cluster.rows("DELETE FROM t WHERE n < 10; SELECT SUM(c) FROM v").await, "69991");
+    assert_eq!(cluster.rows("SELECT MAX(restarts) FROM rainstorm.jobs").await, "0");
     cluster.stop().await;
 }

@@ -44,6 +44,14 @@ impl Job {
         self.status().load.pool.clone()
     }
 
+    /// Says which pool the job waits for, if that is empty and not the default one.
+    #[doc(hidden)]
+    pub fn waits_for_pool(&self) -> Option<String> {
+        let (state, status) = (self.state(), self.status());
+        let pool = &status.load.pool;
+        (status.waits(state) && !pool.is_default()).then(|| pool.awaited())
+    }
+
     /// Returns how many small ticks there have been since the last large one.
     #[doc(hidden)]
     pub fn small_ticks(&self) -> u64 {

@@ -275,7 +275,10 @@ impl Pipelines {
             }
             _ => build
                 .job()
-                .and_then(|job| job.waits_for_source().or_else(|| job.waits_for_sink()))
+                .and_then(|job| {
+                    let other_system = job.waits_for_source().or_else(|| job.waits_for_sink());
+                    other_system.or_else(|| job.waits_for_pool())
+                })
                 .map(Fault::Blocked),
         }
     }
