@@ -34,6 +34,10 @@ class Database:
         self.workers = [f"w{n + 1}" for n in range(workers)]
         self.start()
 
+    @classmethod
+    def with_drawn_workers(cls, rainstorm: Rainstorm, seed: int) -> "Database":
+        return cls(rainstorm, workers=random.Random(seed).randint(1, 4))
+
     def start(self) -> None:
         for name, port in self.ports.items():
             self.rainstorm.own_flags[name] = ["--pg-listen", f"127.0.0.1:{port}"]
@@ -141,6 +145,20 @@ class Faults:
         self.rainstorm.nodes[name].send_signal(signal.SIGSTOP)
         time.sleep(self.random.uniform(1, 5))
         self.rainstorm.nodes[name].send_signal(signal.SIGCONT)
+
+    def exchange_worker(self) -> None:
+        """A new worker joins, and then an earlier one leaves."""
+        workers, joining = self.database.workers, f"w{len(self.rainstorm.addresses) + 1}"
+        self.rainstorm.addresses[joining] = f"127.0.0.1:{free_ports(1)[0]}"
+        self.rainstorm.start_node(joining)
+        leaving = workers.pop(self.random.randrange(len(workers)))
+        workers.append(joining)
+        with self.rainstorm.nodes.pop(leaving) as node:
+            node.terminate()
+            node.wait(TIMEOUT_SECONDS)
+
+    def of_workers(self) -> list[NamedFault]:
+        return [("a worker joins and another leaves", self.exchange_worker)]
 
     def kinds(self) -> list[NamedFault]:
         workers, choose = self.database.workers, self.random.choice

@@ -64,7 +64,7 @@ def changes(generator):
 
 @pytest.mark.long
 def test_recursive_views_equal_postgres(rainstorm, postgres):
-    database, generator = Database(rainstorm, workers=2), random.Random(SEED)
+    database, generator = Database.with_drawn_workers(rainstorm, SEED), random.Random(SEED)
     with closing(Session(database)) as session:
 
         def on_both(*statements):

@@ -122,7 +122,8 @@ class Graph:
 
 
 def inject(faults, has_ended):
-    faults.inject(FAULTS, lambda: has_ended.wait(faults.random.uniform(0.5, 2)))
+    more = faults.of_workers()
+    faults.inject(FAULTS, lambda: has_ended.wait(faults.random.uniform(0.5, 2)), more)
 
 
 class Pipeline(Graph):
@@ -219,7 +220,7 @@ def follow(database, view, rows, has_ended):
 
 @pytest.mark.long
 def test_a_replaced_view_and_its_dependents_equal_their_queries(rainstorm):
-    database = Database(rainstorm, masters=1, workers=2)
+    database = Database.with_drawn_workers(rainstorm, SEED)
     pipeline, subscribed = Pipeline(database, SEED), Counter()
     with closing(Session(database)) as session:
         for table, key in TABLES.items():

@@ -187,7 +187,7 @@ class Run:
 
 @pytest.mark.long
 def test_views_and_their_errors_are_exact_across_faults_and_replacements(rainstorm):
-    database = Database(rainstorm, workers=2)
+    database = Database.with_drawn_workers(rainstorm, SEED)
     with closing(Session(database)) as session:
         run = Run(session)
         for name in run.tables:
@@ -197,6 +197,7 @@ def test_views_and_their_errors_are_exact_across_faults_and_replacements(rainsto
         run.change()
         for shape in SHAPES:
             run.define(shape)
-        Faults(database, SEED).inject(FAULTS, run.advance)
+        faults = Faults(database, SEED)
+        faults.inject(FAULTS, run.advance, faults.of_workers())
         run.check()
     assert run.errors_seen > 0
