@@ -47,7 +47,8 @@ impl Job {
     /// Says which pool the job waits for, if that is empty and not the default one.
     #[doc(hidden)]
     pub fn waits_for_pool(&self) -> Option<String> {
-        let (state, status) = (self.state(), self.status());
+        let state = self.state();
+        let status = self.status();
         let pool = &status.load.pool;
         (status.waits(state) && !pool.is_default()).then(|| pool.awaited())
     }
