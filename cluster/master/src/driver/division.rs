@@ -96,7 +96,8 @@ impl Divisible {
             };
             joined().find(|source| may_be_large(source))?;
             let rows = |source: &Source| timeline.estimated_rows(source.relation.url(), at);
-            let largest = joined().max_by_key(|source| rows(source))?;
+            let largest =
+                joined().max_by_key(|source| rows(source)).filter(|source| changed(source) == 0)?;
             let joins_many = |source: &Source| {
                 let (changed, own) = (changed(source), rows(source).max(1));
                 own / ROWS_PER_CHANGE_MAX <= changed
