@@ -100,7 +100,7 @@ pub enum Error {
     #[error(
         "{operator} holds {held_bytes} bytes of state, over the process's memory limit of \
          {limit_bytes} bytes, of which other jobs and queries hold {other_jobs_bytes}; raise it \
-         with --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers"
+         with --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers to divide many groups"
     )]
     ProcessMemory {
         /// The largest consumer in this job.

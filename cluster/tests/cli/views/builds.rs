@@ -113,3 +113,23 @@ async fn a_ranking_without_a_key_is_computed_in_buckets_that_can_spill() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_group_that_exceeds_the_memory_is_named_as_the_cause() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let load = "SET 'table.sql-dialect' = 'postgres';
+        CREATE TABLE t (n bigint, s text);
+        INSERT INTO t SELECT n, lpad(n::text, 400, '0') FROM generate_series(1, 40000) n";
+    cluster.sql(load).await;
+    for query in [
+        "SUM(n) OVER (PARTITION BY n / 100000 ORDER BY s ROWS 2 PRECEDING) AS v FROM t",
+        "SUM(n) OVER (ORDER BY s ROWS 2 PRECEDING) AS v FROM t",
+    ] {
+        let create = format!(
+            "SET 'state.memory-budget' = '12 mb'; DROP MATERIALIZED VIEW IF EXISTS v;
+             CREATE MATERIALIZED VIEW v AS SELECT {query}"
+        );
+        let stderr = cluster.run(["sql", "-c", &create]).await.stderr;
+        assert!(stderr.contains("one group or partition has too many rows"), "{query}: {stderr}");
+    }
+}

@@ -7,7 +7,7 @@ mod machine;
 mod process;
 mod spiller;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use self::disk::SpillDisk;
@@ -26,6 +26,8 @@ use crate::{Error, Result};
 
 /// The limit of a job without `state.memory-budget`: only the limit of the process applies.
 pub const NO_JOB_LIMIT: usize = usize::MAX;
+/// A group is large if it takes the limit divided by this.
+const LARGE_GROUP_DIVISOR: usize = 8;
 
 /// The memory budget shared by the tasks of one job on one worker.
 #[derive(Debug)]
@@ -47,6 +49,8 @@ struct Accounts {
     peak_bytes: usize,
     /// Bytes in use, by consumer name.
     by_holder: BTreeMap<&'static str, usize>,
+    /// The consumers that have had a large single group.
+    with_large_group: BTreeSet<&'static str>,
 }
 
 /// The name of a memory consumer, usually an operator, and the bytes that it uses.
@@ -213,6 +217,15 @@ impl MemoryBudget {
         self.change(&[(holder, before)], &[(holder, now)])
     }
 
+    /// Notes that a single group of `holder` takes `bytes`. Neither spilling nor more workers divide a group,
+    /// so an error names it as the cause.
+    #[doc(hidden)]
+    pub fn note_group(&self, holder: &'static str, bytes: usize) {
+        if bytes >= self.limit_bytes() / LARGE_GROUP_DIVISOR {
+            lock(&self.accounts).with_large_group.insert(holder);
+        }
+    }
+
     /// Replaces the usage `before` with the usage `now`.
     ///
     /// # Errors
@@ -231,7 +244,12 @@ impl MemoryBudget {
         let (holder, held_bytes) = most.map_or(("none", 0), |(holder, bytes)| (*holder, *bytes));
         let others = accounts.held_bytes - held_bytes;
         let spilling = if self.spill_disk().is_some() { "" } else { "; spilling is off" };
-        let operator = format!("{holder} (others {others} bytes{spilling})");
+        let group = if accounts.with_large_group.contains(holder) {
+            "; one group or partition has too many rows, and cannot be spilled or divided"
+        } else {
+            ""
+        };
+        let operator = format!("{holder} (others {others} bytes{spilling}{group})");
         Err(match full.filter(|_| !is_over) {
             Some(process) => Error::ProcessMemory {
                 operator,
@@ -277,6 +295,18 @@ mod tests {
         assert!(refused.starts_with("GroupAggregate (others 40 bytes) holds 70"), "{refused}");
         budget.resize("Source", 40, 35).unwrap();
         assert_eq!((budget.held_bytes(), budget.peak_bytes()), (105, 110));
+    }
+
+    #[test]
+    fn a_large_group_is_named_whoever_takes_the_last_bytes() {
+        let budget = MemoryBudget::new(100);
+        budget.resize("Over", 0, 70).unwrap();
+        budget.note_group("Over", 5);
+        let refused = budget.resize("Source", 0, 40).unwrap_err().to_string();
+        assert!(!refused.contains("one group"), "{refused}");
+        budget.note_group("Over", 70);
+        let refused = budget.resize("Source", 40, 41).unwrap_err().to_string();
+        assert!(refused.contains("one group or partition has too many rows"), "{refused}");
     }
 
     #[test]

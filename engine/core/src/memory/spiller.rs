@@ -87,6 +87,11 @@ impl Spiller {
         self.reservation.resize(resident_bytes + pinned_bytes)
     }
 
+    /// Notes that a single key needs `bytes` of resident state.
+    pub fn note_group(&self, bytes: usize) {
+        self.reservation.budget.note_group(self.reservation.holding.0, bytes);
+    }
+
     fn set_resident(&mut self, bytes: usize) {
         let growth = (bytes * self.headroom).wrapping_sub(self.resident_bytes * self.headroom);
         self.resident_bytes = bytes;

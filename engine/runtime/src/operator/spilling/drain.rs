@@ -195,8 +195,12 @@ impl Spilling {
         // The other half is for the state that the input adds.
         let room = self.decoded_bytes(self.account.allowance().max(self.account.share()) / 2);
         let plan = self.spilled.plan(&drain.demand, span, room)?;
+        let is_one_key = plan.bytes > room;
+        if is_one_key {
+            self.account.note_group((plan.bytes as f64 * self.expansion) as usize);
+        }
         self.begin_chunk(&plan, drain)?;
-        if plan.bytes > room {
+        if is_one_key {
             self.keep_large_key()?;
         }
         Ok(())

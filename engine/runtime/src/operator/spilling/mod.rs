@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::graph::OperatorNode;
 use rainstorm_core::memory::{MemoryBudget, Spiller};
 use rainstorm_core::time::{TimestampMs, Watermark};
-use rainstorm_core::{Error, Result};
 
 use self::drain::{Drain, Event};
 use super::{AT_ONCE, Operator, OperatorContext, Output};
@@ -121,9 +121,7 @@ impl Spilling {
     fn account(&mut self) -> Result<bool> {
         let (bytes, fits) = (self.resident.memory_bytes(), self.free_bytes().is_some());
         let charged = if fits { bytes } else { bytes.min(self.account.resident_bytes()) };
-        let recorded = self.account.record(charged, self.pinned_bytes());
-        recorded
-            .map_err(|error| if self.floor_bytes > 0 { blame_one_key(error) } else { error })?;
+        self.account.record(charged, self.pinned_bytes())?;
         Ok(fits)
     }
 
@@ -153,14 +151,6 @@ impl Spilling {
         }
         Ok(None)
     }
-}
-
-/// Makes an error about memory say that the state of a single key is too large, which spilling cannot help.
-fn blame_one_key(mut error: Error) -> Error {
-    if let Error::Memory { operator, .. } | Error::ProcessMemory { operator, .. } = &mut error {
-        *operator = format!("a single group cannot spill, and one in {operator}");
-    }
-    error
 }
 
 #[deny(

@@ -3,12 +3,30 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use rainstorm_core::Result;
+use rainstorm_core::graph::{OperatorNode, RequiredDistribution};
+use rainstorm_core::memory::{MemoryBudget, MemoryUsage};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_functions as function;
 
 use super::{Link, Step};
 
+/// Returns whether an operator groups its input, but by no column.
+pub(super) fn is_one_group(node: &OperatorNode) -> bool {
+    matches!(node.spec.facts().needs, RequiredDistribution::Keys(keys) if keys.is_empty())
+}
+
 impl Link {
+    /// Updates the metrics of the operator's state, and returns the memory that its task must charge.
+    pub(super) fn measure_memory(&self, budget: Option<&MemoryBudget>) -> MemoryUsage {
+        let bytes = self.operator.memory_bytes();
+        self.meter.state_bytes.store(bytes as u64, Relaxed);
+        self.meter.spilled_bytes.store(self.operator.spilled_bytes(), Relaxed);
+        if let Some(budget) = budget.filter(|_| self.is_one_group) {
+            budget.note_group(self.name, bytes);
+        }
+        (self.name, self.output.failures.memory_bytes() + if self.spills { 0 } else { bytes })
+    }
+
     pub(super) fn next_timer(&self) -> Option<TimestampMs> {
         self.operator.next_timer().filter(|_| !self.follows_ticks)
     }

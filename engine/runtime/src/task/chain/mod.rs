@@ -121,6 +121,8 @@ struct Link {
     operator: Box<dyn Operator>,
     /// Whether the operator is wrapped in [`Spilling`], which charges the budget itself.
     spills: bool,
+    /// Whether all its input is a single group.
+    is_one_group: bool,
     /// Whether the operator only evaluates expressions, whose wide results the budget knows.
     is_expression: bool,
     /// Whether the time of the operator is that of the ticks. It then has no timers.
@@ -198,6 +200,7 @@ impl Chain {
                 name,
                 operator,
                 spills,
+                is_one_group: link::is_one_group(node),
                 is_expression: matches!(
                     node.spec,
                     OperatorSpec::Project(_) | OperatorSpec::Filter(_)
@@ -461,13 +464,7 @@ impl Chain {
 
     /// Returns the memory that the task must charge for each operator, and updates its meter.
     pub(crate) fn memory(&self) -> impl Iterator<Item = MemoryUsage> {
-        self.links.iter().map(|link| {
-            let bytes = link.operator.memory_bytes();
-            link.meter.state_bytes.store(bytes as u64, Relaxed);
-            link.meter.spilled_bytes.store(link.operator.spilled_bytes(), Relaxed);
-            let waiting_bytes = link.output.failures.memory_bytes();
-            (link.name, waiting_bytes + if link.spills { 0 } else { bytes })
-        })
+        self.links.iter().map(|link| link.measure_memory(self.memory.as_deref()))
     }
 
     /// Returns the sum of the operators' counts of dropped and anomalous rows.

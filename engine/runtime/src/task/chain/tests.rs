@@ -112,6 +112,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         watermark: Watermark::MIN,
         meter: Arc::default(),
         spills: false,
+        is_one_group: false,
         is_expression: false,
         follows_ticks: false,
         awaits_barriers: false,
