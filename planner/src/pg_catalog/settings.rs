@@ -53,7 +53,7 @@ pub enum Effect {
 pub type Known = (&'static str, &'static str, Effect);
 
 /// The settings. Clients are told the first [`REPORTED`] of them.
-pub const KNOWN: [Known; 36] = [
+pub const KNOWN: [Known; 37] = [
     (APPLICATION, "", Stored),
     ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
     ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
@@ -78,6 +78,7 @@ pub const KNOWN: [Known; 36] = [
     ("lock_timeout", "0", Lenient("transaction.lock-timeout")),
     ("max_identifier_length", "63", Fixed(&[])),
     ("max_index_keys", "32", Fixed(&[])),
+    ("pool", "default", Alias("pool")),
     (ROLE_SETTING, "none", Alias(ROLE_SETTING)),
     ("row_security", "on", Stored),
     (SEARCH_PATH, "public", Alias(SEARCH_PATH)),

@@ -46,6 +46,7 @@ pub(super) async fn members(
             "slots": it.slots,
             "address": it.address,
             "zone": unless_empty(&it.zone),
+            "pool": rainstorm_sql_service::show::members::pool_of(it, &*api.members),
             "version": it.version,
             "since_ms": it.since_ms,
             "rtt_ms": it.rtt_ms,

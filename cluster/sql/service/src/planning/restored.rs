@@ -118,7 +118,9 @@ impl ScriptPlanner {
         if current.jobs().next().is_none() || !self.members.has_release("0.4") {
             return Ok(current);
         }
-        if let Some(feature) = current.jobs().find_map(|(job, _)| new_feature(&job.graph)) {
+        let has_pool = current.replan_inputs.pools.iter().any(|pool| !pool.is_default());
+        let feature = current.jobs().find_map(|(job, _)| new_feature(&job.graph));
+        if let Some(feature) = feature.or(has_pool.then_some("a pool")) {
             let message = format!(
                 "{feature} cannot be used while a node of release 0.4 is a member of the cluster; finish the upgrade first"
             );

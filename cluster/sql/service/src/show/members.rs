@@ -40,6 +40,13 @@ pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowEr
     ])
 }
 
+/// Returns the pool of a member, or `None` if it is no worker.
+#[doc(hidden)]
+pub fn pool_of(member: &MemberStatus, membership: &dyn Membership) -> Option<String> {
+    let pool = membership.pool_of(member.uuid.parse().ok()?, boot_of(member.incarnation));
+    (member.slots > 0).then(|| pool.to_string())
+}
+
 /// Appends the column `pool` to the rows of `members`. It is NULL for a node that is no worker.
 ///
 /// # Errors
@@ -50,10 +57,7 @@ pub fn with_pools(
     members: &[MemberStatus],
     membership: Option<&dyn Membership>,
 ) -> Result<RecordBatch, ArrowError> {
-    let pool = |member: &MemberStatus| {
-        let pool = membership?.pool_of(member.uuid.parse().ok()?, boot_of(member.incarnation));
-        (member.slots > 0).then(|| pool.to_string())
-    };
+    let pool = |member| pool_of(member, membership?);
     let pools: ArrayRef = Arc::new(members.iter().map(pool).collect::<StringArray>());
     let fields = rows.schema_ref().fields().iter().zip(rows.columns());
     let columns = fields
