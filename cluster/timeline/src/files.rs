@@ -1,6 +1,7 @@
 //! Keeps a relation in step with its files: lists them, writes its changes to them, and absorbs the
 //! commits that others have made in them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -259,6 +260,12 @@ impl Timeline {
             self.flush(relation).boxed().await?;
         }
         Ok(())
+    }
+
+    /// Returns the names of the files of a relation that snapshots in use have.
+    pub(crate) fn leased_files(&self, url: &str) -> BTreeSet<String> {
+        let lists: Vec<_> = self.with(url, |known| known.leased().collect()).unwrap_or_default();
+        lists.iter().flat_map(|files| files.names()).map(str::to_owned).collect()
     }
 
     /// Returns the definitions of the relations that it has.

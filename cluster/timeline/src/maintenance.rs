@@ -11,7 +11,7 @@ use object_store::ObjectStoreExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::memory::buffer_bytes;
-use rainstorm_relation::{Change, Part, PartWriter, StoredTable};
+use rainstorm_relation::{Change, FileLeases, Part, PartWriter, StoredTable};
 use tokio::task::JoinSet;
 
 use crate::files::Alone;
@@ -254,7 +254,8 @@ impl Timeline {
         let relation = due.min_by_key(|relation| round(&relation.handle.url))?;
         let is_first = std::mem::take(&mut relation.needs_compaction);
         let notes = notes.entry(relation.handle.url.clone()).or_default();
-        notes.second_round = is_first.then_some(now + SECOND_ROUND);
+        let has_more_to_delete = is_first || relation.has_outdated_lease();
+        notes.second_round = has_more_to_delete.then_some(now + SECOND_ROUND);
         Some(Arc::clone(&relation.handle))
     }
 
@@ -271,7 +272,11 @@ impl Timeline {
             let allowed @ Compaction::Allowed { .. } = self.begin_compaction(&handle).await? else {
                 return Ok(());
             };
-            let table = StoredTable::new(&relation, &self.context);
+            let (timeline, url) = (Arc::clone(&self), handle.url.clone());
+            let leases = FileLeases(Arc::new(move || timeline.leased_files(&url)));
+            let mut context = self.context.clone();
+            context.storage = context.storage.with_extension(leases);
+            let table = StoredTable::new(&relation, &context);
             on_thread(async move { table.maintain().await.and(table.sweep_changes(&kept).await) })
                 .await?;
             drop(allowed);
@@ -331,6 +336,7 @@ fn plan(
         let is_table = stored.view.is_none() && !stored.definition.is_log;
         let is_unused = Arc::strong_count(handle) == 1
             && !state.is_followed(relation)
+            && relation.leased().next().is_none()
             && stored.checkpoint.is_none();
         if is_table && is_unused && relation.unstored().next().is_none() {
             unused.extend(

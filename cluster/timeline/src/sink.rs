@@ -16,7 +16,7 @@ use rainstorm_core::connector::{
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::{Epoch, Generation, JobId, Result};
 use rainstorm_macros::boxed;
-use rainstorm_relation::StoredTable;
+use rainstorm_relation::{FileLeases, StoredTable};
 use rainstorm_sdfs::is_using_reserve;
 
 use crate::files::Alone;
@@ -29,14 +29,16 @@ impl Opener {
     /// # Errors
     /// As [`connector::sink`].
     pub fn sink(self: &Arc<Self>, spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
-        let sink = connector::sink(spec, context)?;
-        let SinkTarget::Connector { options, .. } = &spec.target else { return Ok(sink) };
+        let plain = || connector::sink(spec, context);
+        let SinkTarget::Connector { options, .. } = &spec.target else { return plain() };
         // The schema of a view's sink is not that of its files.
         if ManagedSink::of(options)?.is_some() {
-            return Ok(sink);
+            return plain();
         }
-        let Some(definition) = Definition::of_sink(spec) else { return Ok(sink) };
+        let Some(definition) = Definition::of_sink(spec) else { return plain() };
         let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
+        let storage = context.storage.clone().with_extension(table.leases());
+        let sink = connector::sink(spec, &ConnectorContext { storage, ..context.clone() })?;
         Ok(Arc::new(TimelineSink::new(sink, table)))
     }
 }
@@ -49,6 +51,15 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    /// Returns the leases of its readers. They do not count while space is freed on a full disk.
+    fn leases(&self) -> FileLeases {
+        let table = self.clone();
+        FileLeases(Arc::new(move || {
+            let timeline = table.opener.if_open().filter(|_| !is_using_reserve());
+            timeline.map(|open| open.leased_files(table.definition.url())).unwrap_or_default()
+        }))
+    }
+
     /// Writes the table's recent changes to its files.
     async fn flush(&self) -> Result<()> {
         Box::pin(self.opener.open().await?.flush(&self.definition)).await

@@ -118,7 +118,8 @@ impl Timeline {
         Some(Arc::clone(&relations.get(&predecessor.url)?.stored.definition))
     }
 
-    /// Returns whether a relation has been replaced, and a view, a job, a subscriber or a history still needs it.
+    /// Returns whether a relation has been replaced, and a view, a job, a subscriber, a snapshot or a history
+    /// still needs it.
     pub fn is_still_read(&self, url: &str) -> bool {
         if view_errors::url_for(url).is_some_and(|errors| self.is_still_read(&errors)) {
             return true;
@@ -128,6 +129,7 @@ impl Timeline {
         let Some((old, new)) = both else { return false };
         let reads_old = |at| new.stored.predecessor_at(at).is_some_and(|it| it.url == url);
         old.followers.values().any(|follower| follower.is_eager)
+            || old.leased().next().is_some()
             || !old.stored.cursors.is_empty()
             || state.readers(new.id).into_iter().any(|(_, at)| reads_old(at))
             || self.versions(state, new).iter().any(|version| version.relation.id == old.id)

@@ -35,6 +35,8 @@ mod updates;
 mod versions;
 mod writer;
 
+pub use rainstorm_table::leases::FileLeases;
+
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::cursor::cursor_of;

@@ -10,7 +10,8 @@
 //! - `partition` maps rows to `column=value` directories.
 //! - `write` stages files, and `commit` publishes them.
 //! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
-//!   which files have expired, and `retained_checkpoints` which commits a restore may still undo.
+//!   which files have expired, `leases` which files readers still need, and `retained_checkpoints` which
+//!   commits a restore may still undo.
 
 #[doc(hidden)]
 pub mod commit;
@@ -18,6 +19,8 @@ pub mod commit;
 pub mod compaction;
 #[doc(hidden)]
 pub mod file_format;
+#[doc(hidden)]
+pub mod leases;
 #[doc(hidden)]
 pub mod maintenance;
 #[doc(hidden)]

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_core::connector::timeline::Timestamp;
@@ -103,6 +103,8 @@ pub(crate) struct Relation {
     pub(crate) known_since: Timestamp,
     /// Its files from each timestamp on, oldest first. Empty until they have been listed.
     pub(crate) bases: Vec<(Timestamp, Arc<Files>)>,
+    /// The lists of files that it has had. A reader *leases* one by keeping its snapshot.
+    listed: Vec<Weak<Files>>,
     /// For an `http` table, the offset after its last row from each timestamp on.
     pub(crate) ends: Vec<(Timestamp, u64)>,
     pub(crate) followers: BTreeMap<u64, Position>,
@@ -155,6 +157,7 @@ impl Relation {
             is_recorded,
             known_since,
             bases,
+            listed: Vec::new(),
             ends,
             followers,
             subscribers: BTreeSet::new(),
@@ -205,9 +208,25 @@ impl Relation {
         let from =
             self.bases.last().map_or(from, |(last, _)| from.max(*last)).max(self.stored.lost_until);
         self.bases.retain(|(earlier, _)| *earlier < from);
+        self.listed.retain(|known| known.strong_count() > 0 && known.as_ptr() != Arc::as_ptr(&files));
+        self.listed.push(Arc::downgrade(&files));
         self.bases.push((from, files));
         // The timeline may have forgotten the relation since those changes.
         self.stored.changed = self.stored.changed.max(from);
+    }
+
+    /// Returns the lists of files that readers hold.
+    pub(crate) fn leased(&self) -> impl Iterator<Item = Arc<Files>> {
+        let is_leased = |listed: &&Weak<Files>| {
+            let own = self.bases.iter().filter(|(_, files)| Arc::as_ptr(files) == listed.as_ptr());
+            listed.strong_count() > own.count()
+        };
+        self.listed.iter().filter(is_leased).filter_map(Weak::upgrade)
+    }
+
+    /// Returns whether a reader holds files that may have been replaced.
+    pub(crate) fn has_outdated_lease(&self) -> bool {
+        self.leased().any(|leased| self.files().is_none_or(|files| !Arc::ptr_eq(files, &leased)))
     }
 
     /// Returns the changes that its files lack, or may lack if they have not been listed.

@@ -115,6 +115,11 @@ impl Files {
         self.list.iter().any(|file| matches!(file.writer, Writer::Base(..)))
     }
 
+    /// Returns their names in the directory of their relation.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.list.iter().map(|file| file.name.as_str())
+    }
+
     /// Returns the sum of their sizes.
     pub fn bytes(&self) -> u64 {
         self.list.iter().map(|file| file.bytes).sum()

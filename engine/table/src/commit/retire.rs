@@ -10,7 +10,7 @@
 //! Every step compares the record with the log and may be repeated, by any number of processes.
 //! A file that is in the table is never retired or deleted.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
@@ -178,6 +178,7 @@ pub(super) async fn sweep(
     root: &TableRoot,
     log: &mut CommitLog,
     grace: Duration,
+    leased: &BTreeSet<String>,
     now_ms: TimestampMs,
 ) -> Result<bool> {
     let files = root.list(&root.path).await?;
@@ -195,12 +196,12 @@ pub(super) async fn sweep(
             continue;
         }
         let Some(record) = EditRecord::read(root, name).await? else { continue };
-        if !is_pending {
+        if !is_pending && !record.removes.keys().any(|file| leased.contains(file)) {
             record.expire(root, &table, name).await?;
             continue;
         }
         is_waiting = true;
-        if !record.is_open(&table) || time_ms < now_ms - ABANDONED_MS {
+        if is_pending && (!record.is_open(&table) || time_ms < now_ms - ABANDONED_MS) {
             record.finish(root, log, name, now_ms).await?;
         }
     }

@@ -1,6 +1,6 @@
 //! Reads the files of a table at one commit, and publishes edits that are based on them.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeSet, BTreeMap, HashSet};
 use std::time::Duration;
 
 use object_store::ObjectStoreExt as _;
@@ -275,7 +275,18 @@ impl Snapshot {
     /// leftovers of interrupted rewrites. Returns whether a later sweep will have more to delete.
     #[boxed]
     pub async fn sweep(&mut self, grace: Duration, now_ms: TimestampMs) -> Result<bool> {
-        retire::sweep(&self.root, &mut self.log, grace, now_ms).await
+        self.sweep_except(&BTreeSet::new(), grace, now_ms).await
+    }
+
+    /// Like [`sweep`](Self::sweep), but keeps the `leased` files and those that were replaced with them.
+    #[boxed]
+    pub async fn sweep_except(
+        &mut self,
+        leased: &BTreeSet<String>,
+        grace: Duration,
+        now_ms: TimestampMs,
+    ) -> Result<bool> {
+        retire::sweep(&self.root, &mut self.log, grace, leased, now_ms).await
     }
 }
 

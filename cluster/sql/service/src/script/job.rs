@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::stop::CancelledWithScript;
 use super::{QUEUED_ROWS, ScriptRun};
+use super::reading::Read;
 use crate::events::{Events, Stop, rows_started, send};
 use crate::planning::is_durable;
 use crate::show::analyze;
@@ -26,6 +27,8 @@ pub(super) struct StartedJob {
     results: mpsc::Receiver<Bytes>,
     /// Keeps the files and the changes that the job follows.
     followed: Vec<Arc<()>>,
+    /// The snapshots of a bounded job, which keep their files. An unbounded job would keep them permanently.
+    leased: Option<Read>,
 }
 
 impl ScriptRun {
@@ -50,7 +53,9 @@ impl ScriptRun {
     ) -> Result<StartedJob, Stop> {
         self.scripts.check_no_unique_sink(&plan.graph).boxed().await?;
         let is_restored = self.restored.contains_key(&number);
-        let mut followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        let (read, mut followed) =
+            self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        let leased = plan.bounded.then_some(read);
         followed.extend(self.open_cursors(number, &mut plan).boxed().await?);
         for warning in &plan.warnings {
             send(events, Event::Warning(warning.clone())).await?;
@@ -73,12 +78,12 @@ impl ScriptRun {
             let schema = with_shown_zone(&query.schema, zone);
             send(events, rows_started(&schema, Some(query), plan.bounded)?).await?;
         }
-        Ok(StartedJob { number, plan, job, results, followed })
+        Ok(StartedJob { number, plan, job, results, followed, leased })
     }
 
     /// Forwards a job's rows and progress until it ends, then reports the outcome.
     pub(super) async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
-        let StartedJob { number, plan, job, results, followed: _followed } = running;
+        let StartedJob { number, plan, job, results, followed: _followed, leased: _leased } = running;
         let job = &*job.0;
         let (state, failure) = self.follow(job, &plan, results, events).await?;
         send(events, Event::Progress(job.progress())).await?;

@@ -338,14 +338,14 @@ impl ScriptRun {
         Ok(context)
     }
 
-    /// Makes a job read its bounded managed inputs at one timestamp. Returns what the job must hold
-    /// while it follows the files of others.
+    /// Makes a job read its bounded managed inputs at one timestamp. Returns their snapshots, and what the job
+    /// must hold while it follows the files of others.
     pub(super) async fn prepare_job(
         &self,
         graph: &mut JobGraph,
         is_restored: bool,
         events: &Events,
-    ) -> Result<Vec<Arc<()>>, Stop> {
+    ) -> Result<(Read, Vec<Arc<()>>), Stop> {
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let tables =
             |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
@@ -358,10 +358,10 @@ impl ScriptRun {
         if is_restored {
             // Its checkpoint names its files.
             self.scripts.relations.flush_paths(&scans).await?;
-            return Ok(tokens);
+            return Ok((Read::default(), tokens));
         }
         let Some((_, mut read)) = self.read_scans(scans, true, events).await? else {
-            return Ok(tokens);
+            return Ok((Read::default(), tokens));
         };
         for sink in graph.stages.iter().filter_map(|stage| stage.sink.as_ref()) {
             // An overwrite must read exactly the files that it replaces, which it lists itself.
@@ -375,7 +375,7 @@ impl ScriptRun {
                 None => pin(source, &read)?,
             }
         }
-        Ok(tokens)
+        Ok((read, tokens))
     }
 }
 
