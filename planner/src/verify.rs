@@ -53,4 +53,6 @@ pub struct RowCheck {
     pub sink: Option<SinkSpec>,
     /// The memory that the queries may use together.
     pub memory_budget_bytes: usize,
+    /// Where the queries run if they are large.
+    pub placement: crate::settings::Placement,
 }

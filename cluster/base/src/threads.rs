@@ -24,6 +24,13 @@ pub const STATEMENT_STACK_BYTES: usize = 64 << 20;
 /// of more than 1 KiB.
 const ALLOCATIONS_PER_COLLECTION: usize = 100;
 
+/// Returns the number of cores that this process may use.
+#[doc(hidden)]
+pub fn cores() -> usize {
+    static CORES: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, std::num::NonZero::get))
+}
+
 /// Starts a task on the current runtime, like [`spawn_on`].
 #[doc(hidden)]
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {

@@ -61,8 +61,8 @@ use self::socket::Admission;
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// The most calls in progress on one connection.
 const CALLS_MAX: u32 = 32;
-/// How many threads serve requests, and how many more hash passwords.
-const THREADS: usize = 2;
+/// Requests are served by one thread for every two cores, and at least by this many. As many more hash passwords.
+const THREADS_MIN: usize = 2;
 
 /// What an [`HttpServer`] needs from its node.
 pub struct HttpConfig {
@@ -113,7 +113,8 @@ impl HttpServer {
         let address = listener.local_addr().map_err(failed)?;
         let listener = listener.into_std().map_err(failed)?;
         let mut builder = Builder::new_multi_thread();
-        builder.thread_name("http").worker_threads(THREADS).max_blocking_threads(THREADS);
+        let threads = (rainstorm_base::threads::cores() / 2).max(THREADS_MIN);
+        builder.thread_name("http").worker_threads(threads).max_blocking_threads(threads);
         builder.thread_stack_size(rainstorm_base::threads::STATEMENT_STACK_BYTES);
         let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
         rainstorm_base::spawn_on(&runtime, async move {

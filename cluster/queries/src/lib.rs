@@ -11,6 +11,8 @@
 //! - `participant`: the tasks of one query on one worker, and its channels to the others
 //! - `codec`, `rows`: plans and rows on the wire
 //! - `connections`, `error`: the connections to workers, and the failures that cross them
+//!
+//! The same service runs the leader's flushes, compactions and index builds, in `maintenance`.
 
 #![doc(hidden)]
 
@@ -18,6 +20,7 @@ mod codec;
 mod connections;
 mod dispatch;
 mod error;
+mod maintenance;
 mod participant;
 mod rows;
 mod service;

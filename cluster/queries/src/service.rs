@@ -20,17 +20,18 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::current::queries::queries_server::{Queries, QueriesServer};
 use rainstorm_proto::current::queries::{
-    FindingsReply, FindingsRequest, JoinReply, JoinRequest, ReadRequest, RunRequest, SetTaskReply,
+    FindingsReply, FindingsRequest, JoinReply, JoinRequest, MaintainReply, MaintainRequest, ReadRequest, RunRequest, SetTaskReply,
     SetTaskRequest,
 };
 use rainstorm_relation::{RowSource, Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::QueryPart;
+use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use crate::codec::Codec;
 use crate::connections::Connections;
 use crate::participant::Participant;
-use crate::{rows, stages};
+use crate::{maintenance, rows, stages};
 
 type Reply<T> = Result<Response<T>, Status>;
 /// The queries that a worker has joined, by their ids. The leader's limit of queries bounds their number.
@@ -61,6 +62,8 @@ pub struct QueryService {
     connections: Connections,
     slots: usize,
     joined: Joined,
+    /// Limits the maintenance tasks that run at once.
+    tasks: Arc<Semaphore>,
 }
 
 impl QueryService {
@@ -80,6 +83,8 @@ impl QueryService {
             connections,
             slots,
             joined: Joined::default(),
+            // A flush need not wait for the compactions that fill the slots.
+            tasks: Arc::new(Semaphore::new(slots + 1)),
         })
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
@@ -131,6 +136,12 @@ impl Queries for QueryService {
     type JoinStream = BoxStream<'static, Result<JoinReply, Status>>;
     type RunStream = rows::Events;
     type ReadStream = rows::Events;
+    type MaintainStream = BoxStream<'static, Result<MaintainReply, Status>>;
+
+    async fn maintain(&self, request: Request<MaintainRequest>) -> Reply<Self::MaintainStream> {
+        let run = maintenance::run(request.into_inner(), self.connectors.clone(), Arc::clone(&self.tasks));
+        Ok(Response::new(stream::once(run).boxed()))
+    }
 
     async fn join(&self, request: Request<JoinRequest>) -> Reply<Self::JoinStream> {
         let query_id = request.get_ref().query_id.clone();

@@ -193,12 +193,14 @@ impl Timeline {
                 return Ok(true);
             };
             goal = goal.or(snapshot.changes.last().map(|change| change.at));
-            let table = self.table(url)?;
-            on_thread(async move { table.store(&snapshot).await }).await?;
+            self.run_flush(snapshot).boxed().await?;
             if self.rebase(url).await?.is_some() {
                 return Ok(false);
             }
-            self.with(url, |relation| relation.needs_compaction = true)?;
+            self.with(url, |relation| {
+                relation.needs_compaction = true;
+                relation.uncompacted_flushes += 1;
+            })?;
             self.maintenance.notify_one();
         }
         Err(busy(url))

@@ -11,7 +11,9 @@
 //! - `past_columns`: which columns of a relation can be read from its earlier versions
 //! - `position`: names the relation and the incarnation of the cluster that a timestamp belongs to
 //! - `succession`, `history`, `follow`: replace a relation, read its past, and follow its changes
-//! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
+//! - `maintenance`, `compaction`, `files`: merge recent changes, write them to the files of their relations,
+//!   and compact those
+//! - `delegation`: gives large flushes and compactions to workers
 //! - `indexing`: builds and deletes the stored runs of indexes
 //! - `versioned`: holds a compaction back until temporal joins have read all versions
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
@@ -26,7 +28,9 @@
 
 mod caching;
 mod catalog;
+mod compaction;
 mod cursors;
+mod delegation;
 mod encoding;
 mod files;
 mod follow;

@@ -1,25 +1,24 @@
 //! Keeps the recent changes small: merges them, writes them to files, and drops the needless ones.
 //!
-//! One relation is handled at a time, so the rate of this work does not grow with their number.
+//! A fixed number of relations is handled at a time, so the rate of this work does not grow with their number.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::memory::buffer_bytes;
-use rainstorm_relation::{Change, FileLeases, Part, PartWriter, StoredTable};
-use tokio::task::JoinSet;
+use rainstorm_relation::{Change, Part, PartWriter};
 
+use crate::compaction::Compactions;
 use crate::files::Alone;
 use crate::state::State;
 use crate::state::record::Entry;
 use crate::state::relation::{Handle, Relation, Run};
 use crate::timeline::{Followers, Timeline, on_thread};
-use crate::versioned::Compaction;
 
 /// The shortest time between two rounds, and that while something is waiting to become due.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -40,8 +39,6 @@ const AGE: Duration = Duration::from_secs(30);
 /// How many bytes of changes are kept for a subscriber or a stopped reader, and for a slow view or job.
 const STOPPED_BYTES: u64 = 1 << 30;
 const SLOW_BYTES: u64 = 16 << 30;
-/// When files get the round of compaction that deletes those that an earlier round has replaced.
-const SECOND_ROUND: Duration = Duration::from_mins(11);
 /// How long an unused table without changes stays in memory.
 const UNUSED: Duration = Duration::from_mins(10);
 
@@ -56,8 +53,6 @@ struct Notes {
     unmerged: usize,
     /// Since when it has kept files that later ones have replaced.
     replaced_since: Option<Duration>,
-    /// When its files get another round of compaction.
-    second_round: Option<Duration>,
     /// Whether a job follows its files.
     is_followed: bool,
     /// The earliest position that is held for a running job.
@@ -116,7 +111,8 @@ impl Sizes {
 impl Timeline {
     /// Maintains the relations. It sleeps while none has changed.
     pub(crate) async fn maintain(self: Arc<Self>) {
-        let (mut notes, mut compactions) = (BTreeMap::<String, Notes>::new(), JoinSet::new());
+        let mut notes = BTreeMap::<String, Notes>::new();
+        let mut compactions = Compactions::default();
         let clock = Arc::clone(&self.context.clock);
         if let Err(error) = Box::pin(self.remove_orphaned_runs()).await {
             tracing::debug!(%error, "cannot delete the indexes of dropped tables");
@@ -124,8 +120,10 @@ impl Timeline {
         loop {
             let started = self.elapsed();
             let plan = plan(&mut self.shared().state, &mut notes, &self.followers, started);
-            for (handle, relation, work) in plan.work {
-                let done = Box::pin(self.perform(&handle, &relation, work)).await;
+            let mut running = stream::iter(plan.work)
+                .map(|work| Box::pin(Arc::clone(&self).perform_owned(work)))
+                .buffer_unordered(self.concurrent_tasks());
+            while let Some(((handle, relation, _), done)) = running.next().await {
                 let notes = notes.entry(handle.url.clone()).or_default();
                 (notes.unmerged, notes.replaced_since) = (self.unmerged(&handle.url), None);
                 if let Err(error) = done {
@@ -135,14 +133,9 @@ impl Timeline {
                 }
             }
             self.delete_garbage().await;
-            while compactions.try_join_next().is_some() {}
-            let mut is_waiting = plan.is_waiting || !self.shared().state.garbage.is_empty();
-            if compactions.is_empty()
-                && let Some(handle) = self.next_compaction(&mut notes)
-            {
-                compactions.spawn(Arc::clone(&self).compact(handle));
-            }
-            is_waiting |= !compactions.is_empty();
+            let is_compacting = compactions.start_due(&self);
+            let is_waiting =
+                plan.is_waiting || is_compacting || !self.shared().state.garbage.is_empty();
             clock.sleep(PAUSE.max((self.elapsed().saturating_sub(started) / 4).min(WAIT))).await;
             let pause = if is_waiting { WAIT } else { UNUSED };
             tokio::select! {
@@ -155,6 +148,12 @@ impl Timeline {
     fn unmerged(&self, url: &str) -> usize {
         let state = &self.shared().state;
         state.relations.get(url).map_or(0, |relation| history_length(state, relation))
+    }
+
+    async fn perform_owned(self: Arc<Self>, planned: Planned) -> (Planned, Result<()>) {
+        let (handle, relation, work) = &planned;
+        let done = self.perform(handle, relation, *work).await;
+        (planned, done)
     }
 
     async fn perform(
@@ -243,74 +242,15 @@ impl Timeline {
             }
         }
     }
-
-    /// Returns the relation whose files have waited longest for a round of compaction.
-    fn next_compaction(&self, notes: &mut BTreeMap<String, Notes>) -> Option<Arc<Handle>> {
-        let (now, mut shared) = (self.elapsed(), self.shared());
-        let round = |url: &str| notes.get(url).and_then(|notes| notes.second_round);
-        let due = shared.state.relations.values_mut().filter(|relation| {
-            relation.needs_compaction || round(&relation.handle.url).is_some_and(|at| at <= now)
-        });
-        let relation = due.min_by_key(|relation| round(&relation.handle.url))?;
-        let is_first = std::mem::take(&mut relation.needs_compaction);
-        let notes = notes.entry(relation.handle.url.clone()).or_default();
-        let has_more_to_delete = is_first || relation.has_outdated_lease();
-        notes.second_round = has_more_to_delete.then_some(now + SECOND_ROUND);
-        Some(Arc::clone(&relation.handle))
-    }
-
-    async fn compact(self: Arc<Self>, handle: Arc<Handle>) {
-        let work = async {
-            let (relation, kept) = self.with(&handle.url, |relation| {
-                let parts = relation.stored.changes.iter().flat_map(|change| &change.parts);
-                let urls = parts.filter_map(|part| match part {
-                    Part::File(file) => Some(file.url.clone()),
-                    Part::Rows(_) => None,
-                });
-                (Arc::clone(&relation.stored.definition), urls.collect::<BTreeSet<_>>())
-            })?;
-            let allowed @ Compaction::Allowed { .. } = self.begin_compaction(&handle).await? else {
-                return Ok(());
-            };
-            let (timeline, url) = (Arc::clone(&self), handle.url.clone());
-            let leases = FileLeases(Arc::new(move || timeline.leased_files(&url)));
-            let mut context = self.context.clone();
-            context.storage = context.storage.with_extension(leases);
-            let table = StoredTable::new(&relation, &context);
-            on_thread(async move { table.maintain().await.and(table.sweep_changes(&kept).await) })
-                .await?;
-            drop(allowed);
-            // A failed build has been logged, and its readers scan the files.
-            drop(Box::pin(self.index_new_files(&relation)).await);
-            self.refresh(&handle).await?;
-            self.indexes.sweep(&self.latest(&handle.url)?, None).await
-        };
-        let mut changed = handle.changed.subscribe();
-        tokio::select! {
-            done = Box::pin(work) => if let Err(error) = done {
-                tracing::warn!(url = handle.url, %error, "cannot compact a table");
-            },
-            // Its directory is being deleted.
-            _ = changed.wait_for(|changed| *changed == Timestamp::MAX) => {}
-        }
-    }
-
-    /// Lists the files of a relation after a round of compaction and retention.
-    pub(crate) async fn refresh(self: &Arc<Self>, handle: &Arc<Handle>) -> Result<()> {
-        let files = handle.files.lock().await;
-        if self.rebase(&handle.url).await?.is_some() {
-            drop(files);
-            // The retraction of a row that has expired must not cancel a later insertion.
-            self.store_alone(&Alone::lock(handle).await).await?;
-        }
-        Ok(())
-    }
 }
+
+/// A relation, and the work that it needs.
+type Planned = (Arc<Handle>, Arc<Definition>, Work);
 
 /// The work of one round.
 #[derive(Default)]
 struct Plan {
-    work: Vec<(Arc<Handle>, Arc<Definition>, Work)>,
+    work: Vec<Planned>,
     /// Whether work will become due without another change.
     is_waiting: bool,
 }
@@ -340,7 +280,7 @@ fn plan(
             && stored.checkpoint.is_none();
         if is_table && is_unused && relation.unstored().next().is_none() {
             unused.extend(
-                (now >= notes.changed.1 + UNUSED && notes.second_round.is_none())
+                (now >= notes.changed.1 + UNUSED && relation.second_round.is_none())
                     .then(|| url.clone()),
             );
         }

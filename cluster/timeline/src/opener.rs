@@ -6,6 +6,7 @@ use object_store::ObjectStore;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_macros::boxed;
+use rainstorm_relation::{MaintenanceWorkers, WorkerLink};
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
@@ -17,6 +18,7 @@ use crate::timeline::{Followers, Timeline};
 pub struct Opener {
     store: Arc<dyn ObjectStore>,
     context: ConnectorContext,
+    workers: WorkerLink,
     term: u64,
     timeline: OnceCell<Arc<Timeline>>,
     followers: Arc<Followers>,
@@ -34,15 +36,23 @@ impl std::fmt::Debug for Opener {
 impl Opener {
     /// Creates the opener of a term.
     pub fn new(store: &Arc<dyn ObjectStore>, context: &ConnectorContext, term: u64) -> Arc<Self> {
+        let workers = WorkerLink::default();
+        let storage = context.storage.clone().with_extension(workers.clone());
         Arc::new(Self {
             store: Arc::clone(store),
-            context: context.clone(),
+            context: ConnectorContext { storage, ..context.clone() },
+            workers,
             term,
             timeline: OnceCell::new(),
             followers: Arc::default(),
             runtime: Handle::current(),
             stopped: CancellationToken::new(),
         })
+    }
+
+    /// Gives large flushes, compactions and index builds to workers from now on.
+    pub fn use_workers(&self, workers: Arc<dyn MaintenanceWorkers>) {
+        self.workers.0.get_or_init(|| workers);
     }
 
     /// Returns the timeline, and opens it at the first call.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use object_store::ObjectStore;
 use rainstorm_base::sync::lock;
-use rainstorm_base::threads::spawn_heavy;
+use rainstorm_base::threads::{cores, spawn_heavy};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
@@ -15,7 +15,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_relation::Part;
 use rainstorm_relation::index::Indexes;
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -43,6 +43,9 @@ pub struct Timeline {
     pub(crate) keyed: KeyedStore,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) followers: Arc<Followers>,
+    /// Limit the large tasks that the leader runs itself.
+    pub(crate) local_flushes: Semaphore,
+    pub(crate) local_compactions: Semaphore,
     recent_writes: RecentWrites,
     started: Instant,
     shared: Mutex<Shared>,
@@ -135,6 +138,8 @@ impl Timeline {
             keyed: KeyedStore::default(),
             indexes: Indexes::new(context),
             followers: Arc::clone(followers),
+            local_flushes: Semaphore::new(local_tasks()),
+            local_compactions: Semaphore::new(local_tasks() / 2),
             recent_writes: RecentWrites::default(),
             started: context.clock.instant(),
             shared: Mutex::new(Shared {
@@ -383,6 +388,11 @@ impl Commit {
     fn frees_space(&self) -> bool {
         self.steps.iter().flatten().all(|(_, entry)| frees_space(entry))
     }
+}
+
+/// Returns how many large flushes the leader runs at once. It runs half as many compactions.
+pub(crate) fn local_tasks() -> usize {
+    (cores() / 2).max(2)
 }
 
 fn inline_bytes(commit: &Commit) -> u64 {

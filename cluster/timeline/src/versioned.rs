@@ -16,7 +16,7 @@ const TIMEOUTS: [Duration; 2] = [Duration::from_secs(5), Duration::from_millis(5
 /// Whether a table may be compacted.
 pub(crate) enum Compaction {
     /// It may, while this is kept. The lock is held if any view reads its versions.
-    Allowed { _writers: Option<OwnedRwLockWriteGuard<()>> },
+    Allowed { writers: Option<OwnedRwLockWriteGuard<()>> },
     /// The view with this name has not read all versions.
     HeldBack(String),
 }
@@ -48,7 +48,7 @@ impl Timeline {
                 }
             }
         }
-        Ok(Compaction::Allowed { _writers: writers })
+        Ok(Compaction::Allowed { writers })
     }
 
     fn readers_of_versions(&self, url: &str) -> Vec<Arc<Definition>> {

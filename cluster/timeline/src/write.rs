@@ -61,6 +61,7 @@ impl Timeline {
         for (table, access) in tables {
             let handle = self.load(table).await?;
             if matches!(access, Access::Insert | Access::Update) {
+                self.slow_down(&handle.url).await?;
                 self.redefine(&handle, table).await?;
             }
             let (_, is_shared, alters) = wanted.entry(table.url()).or_insert((handle, true, false));

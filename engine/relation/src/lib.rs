@@ -6,6 +6,7 @@
 //! - `stored`: a relation's files, and how changes get into them
 //! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
 //! - `index`: reads those rows in the order of a key or an index
+//! - `maintenance`: the flushes, compactions and index builds that workers run
 //! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
 //! - `following`, `updates`: read the leader's replies
@@ -21,6 +22,7 @@ mod cursor;
 mod following;
 pub mod index;
 mod indexed;
+mod maintenance;
 mod part;
 mod replaced;
 mod rows;
@@ -41,6 +43,7 @@ pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::cursor::cursor_of;
 pub use self::indexed::SharedIndexes;
+pub use self::maintenance::{MaintenanceTask, MaintenanceWorkers, WorkerLink};
 pub use self::part::{ChangeFile, Part};
 pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;

@@ -106,6 +106,7 @@ impl Master {
                 node,
             }
         });
+        scripts.runner.timeline().use_workers(Arc::clone(&scripts.batch.workers) as _);
         let (storage, clock) =
             (scripts.node.connectors.storage.clone(), Arc::clone(&scripts.node.clock));
         let encrypt = async move { crate::secrets::encrypt_stored(&storage, &clock).await };

@@ -124,6 +124,10 @@ pub(crate) struct Relation {
     pub(crate) is_suspect: bool,
     /// Whether changes have been written to its files since their last compaction.
     pub(crate) needs_compaction: bool,
+    /// When its files get another round of compaction, in the time since the timeline was opened.
+    pub(crate) second_round: Option<Duration>,
+    /// The number of its flushes that no finished round of compaction has seen.
+    pub(crate) uncompacted_flushes: u32,
     /// Whether its history has been shortened because of its size.
     pub(crate) is_history_full: bool,
     /// Whether it has become a successor under this leader, so that its switch may still move to its next tick.
@@ -167,6 +171,8 @@ impl Relation {
             attempts: BTreeSet::new(),
             is_suspect: false,
             needs_compaction: false,
+            second_round: None,
+            uncompacted_flushes: 0,
             is_history_full: false,
             may_switch_later: false,
             has_merged_refreshes: Cell::default(),

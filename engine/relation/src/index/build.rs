@@ -24,7 +24,7 @@ use super::stored_name::StoredName;
 use crate::rows::input::Batches;
 use crate::stored::StoredFile;
 use crate::stored::file_table::FileTable;
-use crate::{Change, Part, Snapshot, net};
+use crate::{Change, Files, MaintenanceTask, Part, Snapshot, WorkerLink, net};
 
 /// A change with up to this many rows is sorted on the reader's thread.
 const TINY_ROWS: u64 = 256;
@@ -34,6 +34,8 @@ const CHANGE_BYTES: usize = 1 << 20;
 const ENTRY_BYTES: usize = 48;
 /// Sorting holds this many copies of the entries.
 const COPIES: usize = 3;
+/// A leader gives a file of this size to a worker.
+const WORKER_BYTES: u64 = 1 << 20;
 /// How long a build is not repeated after its failure.
 const RETRY_DELAY: Duration = Duration::from_mins(1);
 
@@ -196,10 +198,24 @@ impl Origin {
         Ok(running)
     }
 
+    /// Has a worker store the run of a large file. Returns `None` if this process must build it.
+    async fn of_worker(&self, file: &StoredFile) -> Result<Option<Run>> {
+        let workers = WorkerLink::workers(&self.indexes.context);
+        let workers = workers.filter(|_| file.bytes >= WORKER_BYTES);
+        let columns = self.indexes.columns_of(&self.relation, &self.layout);
+        let Some((workers, columns)) = workers.zip(columns) else { return Ok(None) };
+        let rows = Snapshot::of_files(&self.relation, Files::default().with(vec![file.clone()]));
+        let is_built = workers.run(&MaintenanceTask::Index(rows, columns)).await;
+        if is_built { self.open_stored().await } else { Ok(None) }
+    }
+
     async fn of_file(self, file: StoredFile) -> Result<Run> {
         let Indexes { context, sizes, cache, .. } = &*self.indexes;
         // Another reader may have built it meanwhile.
         if let Some(run) = cache.get(&self.key) {
+            return Ok(run);
+        }
+        if let Some(run) = self.of_worker(&file).boxed().await? {
             return Ok(run);
         }
         // The new run also has the columns that other nodes need, and replaces their runs.

@@ -201,6 +201,13 @@ impl Indexes {
         Ok(layout)
     }
 
+    /// Returns the columns of the index that has this layout, unless the layout is narrow.
+    fn columns_of(&self, relation: &Definition, layout: &Layout) -> Option<Vec<usize>> {
+        let all = lock(&self.used);
+        let mut layouts = all.get(relation.url())?.layouts.iter();
+        layouts.find(|(_, known)| known.name == layout.name).map(|(columns, _)| columns.clone())
+    }
+
     /// Returns the columns of a relation's indexes that have been read or built.
     pub fn in_use(&self, relation: &Arc<Definition>) -> Vec<Vec<usize>> {
         let all = lock(&self.used);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::maintenance::{BackgroundMaintenance as _, Outcome};
+use rainstorm_core::connector::maintenance::Outcome;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_filesystem::source::file_source;
 use rainstorm_macros::boxed;
@@ -130,17 +130,29 @@ impl StoredTable {
     #[doc(hidden)]
     #[boxed]
     pub async fn truncate(&self, until: Timestamp) -> Result<Outcome> {
-        let maintainer = Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?;
-        Box::pin(maintainer.truncate_until(until.0)).await
+        Box::pin(self.maintainer()?.truncate_until(until.0)).await
     }
 
-    /// Runs one round of retention and compaction.
+    /// Runs one round of retention and compaction. The replaced files stay until a [sweep](Self::sweep).
     ///
     /// # Errors
     /// `Storage`.
     #[boxed]
-    pub async fn maintain(&self) -> Result<()> {
-        Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)?.run().await
+    pub async fn compact(&self) -> Result<()> {
+        self.maintainer()?.run_without_sweep().await
+    }
+
+    /// Deletes the replaced files whose grace period and leases have ended.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[boxed]
+    pub async fn sweep(&self) -> Result<()> {
+        self.maintainer()?.run_sweep().await
+    }
+
+    fn maintainer(&self) -> Result<Maintainer> {
+        Maintainer::new(&self.relation.sink_spec(), &self.context, file_source)
     }
 
     /// Deletes the files of changes that are older than a day, unless `kept` has their URLs.

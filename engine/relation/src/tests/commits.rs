@@ -56,7 +56,7 @@ async fn a_flush_that_loses_to_another_commit_leaves_no_visible_file() {
     assert!(!sink.commit_flush(&mut log, &flush, &ready, |_| false).await.unwrap());
     assert_eq!(globbed(&relation).await, 1);
     relation.clock.advance_to(HOUR_MS);
-    relation.table().maintain().await.unwrap();
+    relation.table().compact().await.unwrap();
     assert!(relation.names().await.iter().all(|name| !name.contains("w-0")));
 }
 
@@ -70,7 +70,7 @@ async fn flushed_files_are_compacted_beside_a_job_and_the_log_keeps_its_state() 
         for k in 1..=25 {
             relation.change(&[format!("{k}|a|1")]).await;
             relation.flush().await;
-            relation.table().maintain().await.unwrap();
+            relation.table().compact().await.unwrap();
         }
         let files = relation.snapshot().await.files;
         assert!(files.list.len() < 10, "{files:?}");
@@ -90,7 +90,7 @@ async fn the_files_before_foreign_commits_are_found_and_readable_for_the_grace_p
     relation.commit(&last("two", 1), &["3|a|3"], true).await;
     assert_eq!(globbed(&relation).await, 1);
     let table = relation.table();
-    table.maintain().await.unwrap();
+    table.compact().await.unwrap();
     for (foreign, expected) in [(0, &["1|a|1"][..]), (foreign, &["1|a|1", "2|a|2"][..])] {
         let files = table.files_before(foreign).await.unwrap().unwrap();
         assert_eq!(files.at, Timestamp(1));
@@ -100,7 +100,7 @@ async fn the_files_before_foreign_commits_are_found_and_readable_for_the_grace_p
     assert!(table.files_before(1).await.unwrap().is_none());
 
     relation.clock.advance_to(HOUR_MS);
-    table.maintain().await.unwrap();
+    table.compact().await.unwrap();
     let names = relation.names().await;
     assert_eq!(names.iter().filter(|name| name.contains(".parquet")).count(), 1, "{names:?}");
 }
@@ -179,7 +179,7 @@ async fn a_load_is_compacted_only_if_its_keys_do_not_ascend() {
         relation.change(&rows).await;
         relation.flush().await;
         assert_eq!(relation.rows().await, rows);
-        relation.table().maintain().await.unwrap();
+        relation.table().compact().await.unwrap();
         assert_eq!(relation.snapshot().await.files.is_compacted_by_key(), !is_sorted);
 
         relation.change(&["-3|a|3", "3|a|9"]).await;

@@ -21,6 +21,7 @@ use rainstorm_core::connector::maintenance::{BackgroundMaintenance, RetainedChec
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::time::{Instant, TimestampMs};
 use rainstorm_core::{Epoch, Error, JobId, Result};
+use rainstorm_macros::boxed;
 use tokio::sync::Mutex;
 
 use self::partitions::PartitionColumns;
@@ -178,13 +179,36 @@ impl Maintainer {
         losses::prune(snapshot.root()).await
     }
 
-    /// Runs every step that is due, even if an earlier one fails.
-    async fn round(&self, rounds: &mut Rounds) -> Result<()> {
-        let Rounds { snapshot, modified, next_sweep } = rounds;
+    /// Applies retention, and compacts even if that fails.
+    async fn rewrite(&self, snapshot: &mut Snapshot, modified: &mut Modified) -> Result<()> {
         let mut result = self.expire(snapshot, modified).await.map(drop);
         if self.settings.auto_compaction.unwrap_or(snapshot.is_new()) {
             result = result.and(self.compact(snapshot, Policy::Background).await);
         }
+        result
+    }
+
+    /// Runs the first half of a round, which deletes no replaced file.
+    #[boxed]
+    pub async fn run_without_sweep(&self) -> Result<()> {
+        let mut snapshot = Snapshot::read(&self.root()?, self.options.format).await?;
+        if snapshot.is_empty() {
+            return Ok(());
+        }
+        self.rewrite(&mut snapshot, &mut Modified::new()).await
+    }
+
+    /// Runs the second half of a round.
+    #[boxed]
+    pub async fn run_sweep(&self) -> Result<()> {
+        let mut snapshot = Snapshot::read(&self.root()?, self.options.format).await?;
+        if snapshot.is_empty() { Ok(()) } else { self.sweep(&mut snapshot).await }
+    }
+
+    /// Runs every step that is due, even if an earlier one fails.
+    async fn round(&self, rounds: &mut Rounds) -> Result<()> {
+        let Rounds { snapshot, modified, next_sweep } = rounds;
+        let mut result = self.rewrite(snapshot, modified).await;
         // A sweep lists the whole table, so it does not follow every commit.
         let now = self.context.clock.instant();
         if now >= *next_sweep {

@@ -241,6 +241,7 @@ impl ScriptPlanner<'_> {
             timed_sources: Vec::new(),
             sink: None,
             memory_budget_bytes: self.session.settings.job_settings().memory_budget_bytes,
+            placement: self.session.settings.placement(),
         }
     }
 }

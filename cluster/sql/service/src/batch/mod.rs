@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use arrow::array::AsArray as _;
+use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
-use futures::TryStreamExt;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt};
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
@@ -27,7 +28,8 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 use rainstorm_runtime::batch_query;
 
-use self::workers::{OnWorkers, QueryWorkers};
+use self::workers::OnWorkers;
+pub(crate) use self::workers::QueryWorkers;
 use crate::direct::IndexedRows;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::quoting::Quoting;
@@ -60,12 +62,12 @@ pub(crate) struct BatchStep<'a> {
 /// Runs batch queries. The engine gives each one its own threads.
 pub(crate) struct BatchQueries {
     statements: Arc<Statements>,
-    workers: QueryWorkers,
+    pub(crate) workers: Arc<QueryWorkers>,
 }
 
 impl BatchQueries {
     pub(crate) fn new(statements: &Arc<Statements>, node: &Context, workers: &Workers) -> Self {
-        Self { statements: Arc::clone(statements), workers: QueryWorkers::new(node, workers) }
+        Self { statements: Arc::clone(statements), workers: Arc::new(QueryWorkers::new(node, workers)) }
     }
 
     /// Runs a query and sends its result, unless it is stopped first.
@@ -109,6 +111,41 @@ impl BatchQueries {
         let mut lines = vec![text.map_err(Error::of_query)?];
         lines.extend(indexed.iter().flat_map(|indexed| indexed.lines.clone()));
         show_plan("batch plan", &lines.join("\n"), events).await
+    }
+}
+
+impl QueryWorkers {
+    /// Returns the rows of a query that no client reads, or `None` if the leader must run it.
+    pub(crate) async fn rows(
+        &self,
+        query: &BatchQuery,
+        connectors: &ConnectorContext,
+        memory_budget_bytes: usize,
+        placement: Placement,
+    ) -> Option<BoxStream<'static, Result<RecordBatch, Error>>> {
+        let step = BatchStep {
+            query,
+            connectors,
+            memory_budget_bytes,
+            placement,
+            analyzed: false,
+            timeout: None,
+            name: None,
+            user: None,
+            zone: Zone::UTC,
+            quoting: Quoting::allowed_if(false),
+        };
+        // Without a client for its warnings, it does not wait for an empty pool.
+        let (events, _) = tokio::sync::mpsc::channel(1);
+        let OnWorkers { attempt, first } = Box::pin(self.start(&step, &events)).await.ok()??;
+        // The leader reports an error in the data, as it does for a small query.
+        let first = stream::iter(first.ok()?).map(Ok);
+        let rest = stream::try_unfold(attempt, async |mut attempt| {
+            let next = attempt.next().await;
+            let lost = |error| Error::External { message: format!("{error}"), is_transient: true };
+            Ok(next.map_err(lost)?.map(|rows| (rows, attempt)))
+        });
+        Some(first.chain(rest).try_filter(|rows| std::future::ready(rows.num_rows() > 0)).boxed())
     }
 }
 

@@ -1,17 +1,21 @@
-//! Chooses the workers of a large query, and starts it again if one is lost before its first row.
+//! Chooses the workers of a large query, and starts it again if one is lost before its first row. Also chooses the
+//! worker of a maintenance task.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
+use async_trait::async_trait;
 use rainstorm_base::pool::Pool;
 use rainstorm_core::ErrorKind;
 use rainstorm_jobs::codec;
+use rainstorm_macros::boxed;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_queries::{Attempt, Dispatcher, LargeQuery, QueryError, QueryWorker, Size};
+use rainstorm_relation::{MaintenanceTask, MaintenanceWorkers};
 
 use super::BatchStep;
 use crate::events::{Events, Stop, send};
@@ -30,7 +34,8 @@ pub(super) struct OnWorkers {
     pub(super) first: Result<Option<RecordBatch>, QueryError>,
 }
 
-pub(super) struct QueryWorkers {
+#[derive(Debug)]
+pub(crate) struct QueryWorkers {
     node: Context,
     workers: Workers,
     dispatcher: Dispatcher,
@@ -102,6 +107,13 @@ impl QueryWorkers {
             .collect()
     }
 
+    /// Lists the workers of the default pool that run outside the leader's process.
+    fn for_maintenance(&self) -> Vec<QueryWorker> {
+        let mut workers = self.available(&Pool::default(), &BTreeSet::new());
+        workers.retain(|worker| worker.address != self.node.address);
+        workers
+    }
+
     /// Waits until a named pool has a worker, and tells the client if that takes time.
     async fn wait_for_worker(&self, pool: &Pool, events: &Events) -> Result<(), Stop> {
         let mut has_warned = false;
@@ -135,5 +147,33 @@ impl QueryWorkers {
             Err(error) if error.failure.kind != ErrorKind::Data => Err(error),
             first => Ok(OnWorkers { attempt, first }),
         }
+    }
+}
+
+#[boxed]
+#[async_trait]
+impl MaintenanceWorkers for QueryWorkers {
+    fn count(&self) -> usize {
+        self.for_maintenance().len()
+    }
+
+    async fn run(&self, task: &MaintenanceTask) -> bool {
+        let workers = self.for_maintenance();
+        let turn = self.turn.fetch_add(1, Relaxed);
+        let Some(worker) = workers.get(turn % workers.len().max(1)) else { return false };
+        let lost = async {
+            while self.for_maintenance().iter().any(|listed| listed.name == worker.name) {
+                self.node.clock.sleep(POLL_INTERVAL).await;
+            }
+        };
+        let done = tokio::select! {
+            biased;
+            done = self.dispatcher.maintain(task, worker) => done,
+            () = lost => Err("the worker takes no more tasks".to_owned()),
+        };
+        if let Err(error) = &done {
+            tracing::info!(worker = worker.name, error, "the leader takes over a maintenance task");
+        }
+        done.is_ok()
     }
 }

@@ -42,8 +42,8 @@ use crate::planning::ScriptPlanner;
 use crate::script::Scripts;
 use crate::script::write::KeyLocks;
 
-/// How many bodies are decoded at once.
-const DECODINGS_MAX: usize = 4;
+/// Each core decodes one body at a time, but at least this many are decoded at once.
+const DECODINGS_MIN: usize = 4;
 
 /// The logs of the `http` tables.
 pub(crate) struct Ingest {
@@ -100,7 +100,8 @@ impl Ingest {
             readers: Readers { context: context.clone(), jobs: Arc::clone(jobs) },
             flushes: Notify::new(),
         });
-        let (planner, decodings) = (Arc::clone(planner), Semaphore::new(DECODINGS_MAX));
+        let planner = Arc::clone(planner);
+        let decodings = Semaphore::new(rainstorm_base::threads::cores().max(DECODINGS_MIN));
         Self {
             planner,
             shared,

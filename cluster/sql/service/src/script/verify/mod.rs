@@ -313,8 +313,15 @@ impl ScriptRun {
             context,
         )
         .await?;
-        let memory_bytes = check.memory_budget_bytes / 2;
-        Ok(Ok(Sides { queries: Queries { expected, actual, context, memory_bytes }, pause }))
+        let queries = Queries {
+            expected,
+            actual,
+            context,
+            memory_bytes: check.memory_budget_bytes / 2,
+            workers: Arc::clone(&self.scripts.batch.workers),
+            placement: check.placement.clone(),
+        };
+        Ok(Ok(Sides { queries, pause }))
     }
 
     /// Reads the relations of the queries at a timestamp that the view or the sink has reached. A sink has then

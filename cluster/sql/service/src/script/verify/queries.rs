@@ -9,11 +9,13 @@ use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::{BatchQuery, SinkSpec};
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::{Error, Result};
+use rainstorm_planner::settings::Placement;
 use rainstorm_relation::conform;
 use rainstorm_runtime::batch_query;
 
 use super::merge::Batches;
 use super::repair::{documents_of, sink_of};
+use crate::batch::QueryWorkers;
 
 /// The rows that a view or a sink should have and those that it has, at one timestamp.
 pub(super) struct Queries {
@@ -22,6 +24,8 @@ pub(super) struct Queries {
     pub(super) context: ConnectorContext,
     /// The memory that each side may use.
     pub(super) memory_bytes: usize,
+    pub(super) workers: Arc<QueryWorkers>,
+    pub(super) placement: Placement,
 }
 
 impl Queries {
@@ -81,14 +85,23 @@ impl Queries {
     }
 
     async fn sort(&self, rows: Batches) -> Result<Batches> {
-        self.run(&batch_query::sorting(&self.actual, rows).map_err(Error::of_query)?).await
+        self.run_here(&batch_query::sorting(&self.actual, rows).map_err(Error::of_query)?).await
     }
 
     async fn run_unsorted(&self, query: &BatchQuery) -> Result<Batches> {
         self.run(&batch_query::unsorted(query).map_err(Error::of_query)?).await
     }
 
+    /// Runs a query on workers if it is large.
     async fn run(&self, query: &BatchQuery) -> Result<Batches> {
+        let Self { workers, context, memory_bytes, placement, .. } = self;
+        match Box::pin(workers.rows(query, context, *memory_bytes, placement.clone())).await {
+            Some(rows) => Ok(rows),
+            None => self.run_here(query).await,
+        }
+    }
+
+    async fn run_here(&self, query: &BatchQuery) -> Result<Batches> {
         let memory = Arc::new(MemoryBudget::in_process(self.memory_bytes));
         let rows = batch_query::run(query, &self.context, &Arc::default(), &memory).await;
         Ok(rows.map_err(Error::of_query)?.map_err(Error::of_query).boxed())
