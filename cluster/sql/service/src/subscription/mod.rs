@@ -2,29 +2,31 @@
 //!
 //! - `output`: sends rows, changes and progress
 //! - `turns`: bounds the memory of those that read files
-//! - `router`: wakes a subscriber only for the changes of its keys
+//! - `router`: gives a subscriber only the changes of its keys
+//! - `steps`: divides a change by timestamp, and shares its decoded files
 //! - `shape`, `net`: select the rows and columns, and pair the changes
 
 pub(crate) mod net;
 mod output;
 mod router;
 mod shape;
+mod steps;
 mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_builtin::http::with_inline_rows;
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::view_errors;
-use rainstorm_relation::{Change, Part, Snapshot, net_of_replacement};
+use rainstorm_relation::{Part, Snapshot, net_of_replacement};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
 
 pub(crate) use self::output::Subscriber;
 use self::router::Route;
 pub(crate) use self::router::Routers;
 use self::shape::Shape;
+use self::steps::steps_of;
 pub(crate) use self::turns::Turns;
 use crate::events::Stop;
 use crate::session::catalog::SharedCatalog;
@@ -133,7 +135,7 @@ impl Subscriber {
             position.follower.keep_apart();
         }
         let filter = self.subscription.options.filter.as_ref();
-        Ok(leader.routers.route(leader.timeline, &self.relation, filter).await?)
+        Ok(leader.routers.route(leader.timeline, &self.relation, filter, &self.context).await?)
     }
 
     /// Returns the value of the second column for the changes at a timestamp.
@@ -143,10 +145,11 @@ impl Subscriber {
 
     /// Takes and sends all new changes. Their files are deleted once nobody has them.
     async fn send_new(&self, position: &mut Position, route: Option<&Route>) -> Result<(), Stop> {
-        let is_irrelevant = route.map(Route::irrelevant);
         let changes = position.follower.take(Timestamp::MAX).map_err(|_| self.dropped())?;
         let mut changes = changes.ok_or_else(|| self.lagged())?;
-        changes.retain(|change| is_irrelevant.as_ref().is_none_or(|test| !test(change)));
+        if let Some(route) = route {
+            changes = route.narrow(changes).await;
+        }
         let backlog = changes.iter().skip(1).flat_map(|change| &change.parts);
         if backlog.map(Part::bytes).sum::<u64>() > BACKLOG_BYTES_MAX {
             return Err(self.lagged());
@@ -160,23 +163,13 @@ impl Subscriber {
             return self.send_step(position, last.at, parts).await;
         }
         for change in &changes {
-            for (at, parts) in self.steps(change, position.complete).await? {
+            let Self { relation, shape, context, .. } = self;
+            let steps = steps_of(change, position.complete, relation, &shape.read, context);
+            for (at, parts) in steps.await? {
                 self.send_step(position, at, parts).await?;
             }
         }
         Ok(())
-    }
-
-    async fn steps(
-        &self,
-        change: &Change,
-        after: Timestamp,
-    ) -> Result<Vec<(Timestamp, Vec<Part>)>, Error> {
-        if self.relation.is_log {
-            let parts = with_inline_rows(self.relation.url(), &change.parts, &self.context).await?;
-            return Ok(vec![(change.at, parts)]);
-        }
-        change.split(after, &self.shape.read, &self.context).await
     }
 
     async fn send_step(

@@ -162,11 +162,15 @@ impl Subscriber {
 
     /// Sends the sum of some parts: the deletions, and then the other changes by key. Returns whether
     /// there were any.
-    pub(crate) async fn send_changes(&self, time: u64, parts: Vec<Part>) -> Result<bool, Stop> {
+    pub(crate) async fn send_changes(&self, time: u64, mut parts: Vec<Part>) -> Result<bool, Stop> {
         let has_retractions = parts.iter().any(Part::has_retractions);
-        let is_inline = parts.iter().all(|part| matches!(part, Part::Rows(_)));
-        let _turn = self.turn(!is_inline).await?;
-        if has_retractions && is_inline {
+        let is_inline = |parts: &[Part]| parts.iter().all(|part| matches!(part, Part::Rows(_)));
+        let shared = self.turns.decoded.of(&parts, &self.shape.read);
+        let _turn = self.turn(!is_inline(&parts)).await?;
+        if let Some(shared) = &shared {
+            parts = Box::pin(shared.parts(parts, &self.shape.read, &self.context)).await;
+        }
+        if has_retractions && is_inline(&parts) {
             // A filter by key leaves few rows to sum.
             let parts = stream::iter(parts).flat_map({
                 let (columns, context) = (Arc::clone(&self.shape.read), self.context.clone());

@@ -7,16 +7,19 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, ProcessBudget, Reservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::steps::DecodedFiles;
+
 /// The memory that such a subscriber is assumed to hold.
 const READER_BYTES: usize = 16 << 20;
 /// All of them get the memory limit divided by this, and those of one user get half of that.
 const MEMORY_DIVISOR: usize = 4;
 
-/// The turns of one leader's subscribers.
+/// The turns of one master's subscribers to read files.
 pub(crate) struct Turns {
     count: usize,
     all: Arc<Semaphore>,
     by_user: Mutex<HashMap<String, Weak<Semaphore>>>,
+    pub(super) decoded: DecodedFiles,
 }
 
 /// The right to read files.
@@ -34,7 +37,7 @@ impl Default for Turns {
 impl Turns {
     fn within(bytes: usize) -> Self {
         let count = (bytes / READER_BYTES).clamp(2, Semaphore::MAX_PERMITS);
-        Self { count, all: Arc::new(Semaphore::new(count)), by_user: Mutex::default() }
+        Self { count, all: Arc::new(Semaphore::new(count)), by_user: Mutex::default(), decoded: DecodedFiles::default() }
     }
 
     /// Waits for a turn. Clients without a user cannot be told apart, so only the total limits them.
