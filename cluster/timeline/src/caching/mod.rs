@@ -18,7 +18,7 @@ mod update;
 
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::filter_record_batch;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
@@ -59,7 +59,7 @@ impl Timeline {
         snapshot: &Snapshot,
         relation: &Arc<Definition>,
     ) -> Option<BoxStream<'static, Result<RecordBatch>>> {
-        let batches = self.cached(snapshot, relation, None, Loading::IfSmall).await?.visible.scan();
+        let batches = self.cached(snapshot, relation, None, None, Loading::IfSmall).await?.visible.scan();
         let batches = batches.map(|(rows, mask)| match mask {
             Some(mask) => Ok(Batch::insert(rows).filter(&mask)?.into_parts().0),
             None => Ok(rows),
@@ -76,12 +76,14 @@ impl Timeline {
     }
 
     /// Returns the rows of a snapshot from the store, with any index that the reader needs. Returns
-    /// `None` if they must be read from the files. They lack any uncommitted changes.
+    /// `None` if they must be read from the files. They lack any uncommitted changes, and perhaps the rows
+    /// that have other `values` in that index.
     async fn cached(
         self: &Arc<Self>,
         snapshot: &Snapshot,
         relation: &Arc<Definition>,
         index: Option<&[usize]>,
+        values: Option<&[ArrayRef]>,
         loading: Loading,
     ) -> Option<PinnedRows> {
         if !self.has_rows_of(snapshot, relation) {
@@ -93,7 +95,10 @@ impl Timeline {
         }
         // Without a key, a scan of the files is nearly as fast.
         let may_load = index.is_some() || !relation.key.is_empty();
-        let entry = self.entry(snapshot.relation.url(), relation, may_load)?;
+        let mut entry = self.entry(snapshot.relation.url(), relation, may_load)?;
+        while !entry.keeps(index, values) {
+            entry = self.widened(&entry);
+        }
         entry.note_use(index, self.context.clock.instant());
         let is_settled = |status: &Status| match status {
             Status::Loading => {
@@ -158,6 +163,26 @@ impl Timeline {
         drop(entries);
         self.start_updating(&entry);
         Some(entry)
+    }
+
+    /// Replaces an entry that keeps only some keys by one that loads all rows.
+    fn widened(self: &Arc<Self>, narrow: &Arc<Entry>) -> Arc<Entry> {
+        let mut entries = lock(&self.keyed.entries);
+        let is_successor = |listed: &&Arc<Entry>| {
+            !Arc::ptr_eq(listed, narrow) && covers(&listed.relation, &narrow.relation)
+        };
+        if let Some(listed) = entries.get(&narrow.url).filter(is_successor) {
+            return Arc::clone(listed);
+        }
+        let now = self.context.clock.instant();
+        let entry = Entry::new(&narrow.url, &narrow.relation, self.stopped.child_token(), now);
+        *lock(&entry.polling) = lock(&narrow.polling).after_miss();
+        let entry = Arc::new(entry);
+        let replaced = entries.insert(narrow.url.clone(), Arc::clone(&entry));
+        drop(entries);
+        replaced.inspect(|replaced| replaced.ended.cancel());
+        self.start_updating(&entry);
+        entry
     }
 }
 

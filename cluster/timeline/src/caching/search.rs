@@ -165,7 +165,7 @@ impl Timeline {
         loading: Loading,
     ) -> Result<Option<Found>> {
         let Probe { relation, index, .. } = probe;
-        let rows = self.cached(snapshot, relation, Some(index), loading).await;
+        let rows = self.cached(snapshot, relation, Some(index), Some(values), loading).await;
         let found = rows.map(|rows| Found::in_store(rows, probe, values)).transpose()?;
         let Some(mut found) = found.flatten() else { return Ok(None) };
         let keys = (index == relation.key).then_some(values);

@@ -65,7 +65,7 @@ impl Leader {
 
     async fn is_cached(&self, snapshot: &Snapshot) -> bool {
         self.timeline
-            .cached(snapshot, &snapshot.relation, Some(&[0]), Loading::Always)
+            .cached(snapshot, &snapshot.relation, Some(&[0]), None, Loading::Always)
             .await
             .is_some()
     }
@@ -323,4 +323,46 @@ async fn a_lookup_omits_only_the_one_change_of_a_view_that_no_client_knows() {
     timeline.read(std::slice::from_ref(&view), start, Duration::ZERO).await.unwrap();
     assert_eq!(read(&view, second, start), None, "another session has read the change");
     assert_eq!(read(&view, third, start), Some(third));
+}
+
+#[tokio::test]
+async fn a_polled_key_is_kept_without_the_other_rows_until_those_are_read() {
+    let (leader, table) = (Leader::open().await, relation("t", &[0]));
+    let rows = numbered(BULK_ROWS as i64 + 3);
+    let look_up = async |snapshot: &Snapshot, wanted: &[Row]| {
+        let keys = [batch_of(wanted).project(&[0]).unwrap()];
+        let found = leader.timeline.rows_with_keys(snapshot, &keys).await.unwrap();
+        sorted(found.iter().flat_map(rows_of).collect())
+    };
+    let polled = [rows[1].clone(), rows[7].clone()];
+    let first = leader.write(&table, changes_of(&[], &rows[..3])).await;
+    assert_eq!(look_up(&first, &polled).await, polled[..1]);
+    let all = leader.write(&table, changes_of(&[], &rows[3..])).await;
+    assert_eq!(look_up(&all, &polled).await, polled);
+    let changed = [(rows[1].0, Some("changed".to_owned()))];
+    let last = leader.write(&table, changes_of(&polled, &changed)).await;
+    assert_eq!(look_up(&last, &polled).await, changed);
+    let held_bytes = || leader.timeline.keyed.budget.held_bytes();
+    assert!(held_bytes() < 64 << 10, "{}", held_bytes());
+
+    assert_eq!(look_up(&last, &rows[2..3]).await, rows[2..3]);
+    assert_eq!(leader.scan(&last, None).await.len(), rows.len() - 1);
+    assert!(held_bytes() > 1 << 20, "{}", held_bytes());
+}
+
+#[tokio::test]
+async fn a_snapshot_in_use_leases_its_files() {
+    let (leader, table) = (Leader::open().await, relation("t", &[0]));
+    let (timeline, url) = (&leader.timeline, table.url());
+    let rows = numbered(4);
+    leader.write(&table, changes_of(&[], &rows[..2])).await;
+    timeline.flush(&table).await.unwrap();
+    let held = timeline.latest(url).unwrap();
+    leader.write(&table, changes_of(&[], &rows[2..])).await;
+    timeline.flush(&table).await.unwrap();
+    let names: Vec<_> = held.files.names().map(str::to_owned).collect();
+    assert_eq!(Vec::from_iter(timeline.leased_files(url)), names);
+    assert_eq!(names.len(), 1);
+    drop(held);
+    assert!(timeline.leased_files(url).is_empty());
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
+use rainstorm_base::sync::lock;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::Instant;
@@ -12,7 +13,7 @@ use rainstorm_relation::{Change, Part, Snapshot, net};
 
 use super::{TINY_ROWS, are_tiny, run, stored_bytes};
 use crate::indexing::ROW_BYTES;
-use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};
+use crate::keyed::{Entry, KeySet, MEMORY_HOLDER, Status, Writer};
 use crate::timeline::Timeline;
 
 /// The time between two compactions of rows that change.
@@ -76,7 +77,7 @@ impl Timeline {
             return Ok(());
         }
         let writer = Writer::new(&entry.relation, &self.keyed.budget);
-        let updater = Updater { timeline: Arc::clone(self), entry: Arc::clone(entry), writer };
+        let updater = Updater { timeline: Arc::clone(self), entry: Arc::clone(entry), writer, published: snapshot.changed, changed_rows: 0, kept: None };
         let mut updater = run(false, updater.load(snapshot)).await?;
         let mut compaction = clock.instant() + COMPACTION_INTERVAL;
         while clock.instant() < entry.expiry() {
@@ -85,6 +86,7 @@ impl Timeline {
             if !self.with(url, |it| Arc::ptr_eq(&it.stored.definition, &written))? {
                 break;
             }
+            updater = updater.narrow_if_due(&changes).await?;
             // The readers of a view would wait for a load at each of its large ticks.
             if updater.is_outweighed_by(&changes) && !self.is_view(url) {
                 break;
@@ -128,6 +130,12 @@ struct Updater {
     timeline: Arc<Timeline>,
     entry: Arc<Entry>,
     writer: Writer,
+    /// The timestamp of the writer's last version.
+    published: Timestamp,
+    /// The number of rows in the changes since it was loaded.
+    changed_rows: u64,
+    /// The keys whose rows it keeps, unless it keeps all.
+    kept: Option<Arc<KeySet>>,
 }
 
 impl Updater {
@@ -153,7 +161,47 @@ impl Updater {
     /// Returns whether loading the rows again, once they are needed, is cheaper than applying changes.
     fn is_outweighed_by(&self, changes: &[Arc<Change>]) -> bool {
         let rows: u64 = changes.iter().flat_map(|change| &change.parts).map(Part::rows).sum();
-        rows >= BULK_ROWS && rows > self.writer.held_rows() as u64
+        rows >= BULK_ROWS && rows > self.writer.held_rows() as u64 && self.kept.is_none()
+    }
+
+    /// Drops the rows of all but the polled keys, if many rows change and no others have been read.
+    async fn narrow_if_due(mut self, changes: &[Arc<Change>]) -> Result<Self> {
+        let parts = changes.iter().flat_map(|change| &change.parts);
+        self.changed_rows += parts.map(Part::rows).sum::<u64>();
+        let is_due = self.changed_rows >= BULK_ROWS && self.kept.is_none();
+        let Some(keys) = is_due.then(|| lock(&self.entry.polling).narrow()).flatten() else {
+            return Ok(self);
+        };
+        let work = async move {
+            let lost = || Error::Internal("the keyed store lacks its last version".to_owned());
+            let rows = self.writer.rows().at(self.published).ok_or_else(lost)?;
+            let mut narrow = Writer::new(&self.entry.relation, &self.timeline.keyed.budget);
+            for (rows, mask) in rows.visible.scan() {
+                let rows = Batch::insert(rows);
+                let rows = mask.map_or_else(|| Ok(rows.clone()), |mask| rows.filter(&mask))?;
+                narrow.apply(&keys.filter(&rows, &self.entry.relation.key)?)?;
+            }
+            narrow.publish(self.published, self.published, self.now())?;
+            self.writer = narrow;
+            self.kept = Some(keys);
+            Ok(self)
+        };
+        run(false, work).await
+    }
+
+    /// Returns the parts of a change without the rows that it does not keep.
+    async fn kept_parts(&self, change: &Change) -> Result<Vec<Part>> {
+        let Some(keys) = &self.kept else { return Ok(change.parts.clone()) };
+        let relation = &self.entry.relation;
+        let mut kept = Vec::new();
+        for part in &change.parts {
+            let mut batches = part.read(&relation.schema, &self.timeline.context);
+            while let Some(batch) = batches.try_next().await? {
+                let rows = keys.filter(&batch, &relation.key)?;
+                kept.extend((!rows.is_empty()).then_some(Part::Rows(rows)));
+            }
+        }
+        Ok(kept)
     }
 
     /// Builds the indexes that readers have asked for, and applies changes.
@@ -171,11 +219,12 @@ impl Updater {
             }
             for change in changes {
                 let (schema, context) = (&self.entry.relation.schema, &self.timeline.context);
-                let mut batches = net(change.parts.clone(), schema, context);
+                let mut batches = net(self.kept_parts(&change).await?, schema, context);
                 while let Some(batch) = batches.try_next().await? {
                     self.apply(&batch).await?;
                 }
                 self.writer.publish(change.first_at, change.at, self.now())?;
+                self.published = change.at;
             }
             Ok(self)
         };

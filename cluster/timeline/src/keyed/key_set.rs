@@ -2,10 +2,12 @@
 
 use arrow::array::{ArrayRef, RecordBatch};
 use rainstorm_core::Result;
+use rainstorm_core::batch::{Batch, views};
 
 use super::values::{hashes, is_equal, select};
 
 /// Keys, which may repeat.
+#[derive(Debug)]
 pub(crate) struct KeySet {
     columns: Vec<ArrayRef>,
     /// The hash and the position of each key, sorted.
@@ -17,6 +19,17 @@ impl KeySet {
         let mut entries: Vec<_> = hashes(&columns)?.into_iter().zip(0..).collect();
         entries.sort_unstable();
         Ok(Self { columns, entries })
+    }
+
+    pub(crate) fn columns(&self) -> &[ArrayRef] {
+        &self.columns
+    }
+
+    /// Returns the rows that have one of the keys in these columns.
+    pub(crate) fn filter(&self, batch: &Batch, key: &[usize]) -> Result<Batch> {
+        let positions = self.positions(batch.rows(), key)?;
+        let kept = batch.filter(&positions.iter().map(|found| Some(found.is_some())).collect())?;
+        kept.with_rows(views::compact(kept.rows()))
     }
 
     /// Returns, for each row, the last position of the key that it has in these columns.

@@ -2,6 +2,7 @@
 //! `docs/internals/keyed-store.md` has the design.
 //!
 //! - `store`: the cached relations, their use and their memory
+//! - `polling`: whether only a few keys of one are read
 //! - `writer`: applies changes to the rows of a relation, and compacts them
 //! - `rows`: the recent versions of those rows, for readers
 //! - `index`, `segment`: finds rows by their values; holds them
@@ -10,6 +11,7 @@
 
 mod index;
 mod key_set;
+mod polling;
 mod rows;
 mod segment;
 mod store;

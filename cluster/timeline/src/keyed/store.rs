@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arrow::array::ArrayRef;
 use rainstorm_base::sync::lock;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::memory::{MemoryBudget, ProcessBudget};
@@ -13,6 +14,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::MEMORY_HOLDER;
+use super::polling::Polling;
 use super::rows::Rows;
 
 /// The store gets at most the process's memory limit divided by this.
@@ -24,7 +26,7 @@ const IN_USE: Duration = Duration::from_secs(10);
 /// A relation or an index is dropped after this time without a use.
 const IDLE: Duration = Duration::from_mins(10);
 
-/// The cached relations of one leader.
+/// The cached relations of one master.
 #[derive(Debug)]
 pub(crate) struct KeyedStore {
     /// By the URLs of the relations.
@@ -45,6 +47,7 @@ pub(crate) struct Entry {
     pub(crate) awaited: Notify,
     /// Cancelled to drop it.
     pub(crate) ended: CancellationToken,
+    pub(crate) polling: Mutex<Polling>,
     usage: Mutex<Usage>,
 }
 
@@ -117,6 +120,7 @@ impl Entry {
             status: watch::Sender::new(Status::Loading),
             awaited: Notify::new(),
             ended,
+            polling: Mutex::default(),
             usage: Mutex::new(Usage { any: now, indexes: BTreeMap::new() }),
         }
     }
@@ -128,6 +132,13 @@ impl Entry {
         if let Some(index) = index.filter(|index| *index != self.relation.key) {
             usage.indexes.insert(index.to_vec(), now);
         }
+    }
+
+    /// Notes a read of the rows with these values in an index, or of any rows. Returns whether it keeps them.
+    pub(crate) fn keeps(&self, index: Option<&[usize]>, values: Option<&[ArrayRef]>) -> bool {
+        let key = &self.relation.key;
+        let is_by_key = |values: &&[ArrayRef]| index == Some(key) && values.len() == key.len();
+        lock(&self.polling).note(values.filter(is_by_key))
     }
 
     pub(crate) fn last_use(&self) -> Instant {
