@@ -15,7 +15,7 @@ use protox::prost::Message as _;
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "chunks.proto",
     "client.proto",
     "files.proto",
@@ -27,6 +27,7 @@ const FILES: [&str; 13] = [
     "membership.proto",
     "monitor.proto",
     "queries.proto",
+    "replicas.proto",
     "session.proto",
     "worker.proto",
 ];

@@ -131,6 +131,10 @@ class Faults:
         masters = self.rainstorm.rows("masters")
         return next((str(it["name"]) for it in masters if it["role"] == "leader"), "m1")
 
+    def other_master(self) -> str:
+        leader = self.leader()
+        return self.random.choice([name for name in self.database.ports if name != leader])
+
     def restart(self, *names: str) -> None:
         for name in names:
             self.rainstorm.kill_node(name)

@@ -208,7 +208,9 @@ def test_no_level_shows_an_anomaly_that_it_forbids(rainstorm: Rainstorm) -> None
             wait_until("the clients continue", lambda: has_ended.is_set() or has_progressed())
             assert not has_ended.is_set(), "a client has failed"
 
-        Faults(database, SEED).inject(FAULTS, await_progress)
+        faults = Faults(database, SEED)
+        other = ("freeze another master", lambda: faults.freeze(faults.other_master()))
+        faults.inject(FAULTS, await_progress, [other])
         await_progress()
 
     with closing(Session(database)) as session:

@@ -41,6 +41,7 @@ use rainstorm_net::tls::ServerTls;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
+use rainstorm_sql_service::Replicas;
 use rainstorm_sql_service::service::leader::Leaders;
 use rainstorm_sql_service::users::throttle::Throttle;
 use tokio::net::TcpListener;
@@ -109,6 +110,20 @@ impl HttpServer {
         config: HttpConfig,
         origins: Vec<AllowedOrigin>,
     ) -> Result<Self, Error> {
+        Self::start_with_replicas(listener, config, origins, None)
+    }
+
+    /// Like [`start_with_origins`](Self::start_with_origins), and serves reads while another master leads.
+    ///
+    /// # Errors
+    /// `Io` if the threads cannot be started.
+    #[doc(hidden)]
+    pub fn start_with_replicas(
+        listener: TcpListener,
+        config: HttpConfig,
+        origins: Vec<AllowedOrigin>,
+        replicas: Option<Replicas>,
+    ) -> Result<Self, Error> {
         let failed = |error| Error::io("start the HTTP server", error);
         let address = listener.local_addr().map_err(failed)?;
         let listener = listener.into_std().map_err(failed)?;
@@ -118,7 +133,7 @@ impl HttpServer {
         builder.thread_stack_size(rainstorm_base::threads::STATEMENT_STACK_BYTES);
         let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
         rainstorm_base::spawn_on(&runtime, async move {
-            if let Err(error) = serve(listener, config, origins).await {
+            if let Err(error) = serve(listener, config, origins, replicas).await {
                 tracing::error!(%error, "the HTTP server has stopped");
             }
         });
@@ -136,11 +151,12 @@ async fn serve(
     listener: std::net::TcpListener,
     config: HttpConfig,
     origins: Vec<AllowedOrigin>,
+    replicas: Option<Replicas>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let HttpConfig { tls, local, allowed_hosts, monitoring, leader, members, files, clock } =
         config;
     let caller = leader.caller().clone();
-    let leaders = Arc::new(Leaders::new(leader, Arc::clone(&clock)));
+    let leaders = Arc::new(Leaders::new(leader, Arc::clone(&clock)).with_replicas(replicas));
     let throttle = Throttle::new("http", Arc::clone(&clock));
     let logins = Arc::new(Logins { leaders: Arc::clone(&leaders), throttle });
     let api = Api::new(leaders, caller, members, files, Arc::clone(&clock));

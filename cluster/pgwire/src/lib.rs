@@ -75,25 +75,25 @@ impl PostgresServer {
         listener: TcpListener,
         access: LocalAccess,
         tls: Option<ServerTls>,
-        masters: (Route, Option<Current>),
+        (leader, own): (Route, Option<Current>),
         files: Arc<dyn ObjectStore>,
         clock: ClockRef,
     ) -> Result<Self, Error> {
-        Self::start_in(None, listener, access, tls, masters, files, clock)
+        let leaders = Leaders::new(leader, Arc::clone(&clock)).beside(own, files);
+        Self::start_for(leaders, None, listener, access, tls, clock)
     }
 
-    /// Like [`start`](Self::start), with the dialect in which sessions start.
+    /// Like [`start`](Self::start), with the way in which sessions reach the masters, and their dialect.
     ///
     /// # Errors
     /// As [`start`](Self::start).
     #[doc(hidden)]
-    pub fn start_in(
+    pub fn start_for(
+        leaders: Leaders,
         dialect: Option<Dialect>,
         listener: TcpListener,
         access: LocalAccess,
         tls: Option<ServerTls>,
-        (leader, own): (Route, Option<Current>),
-        files: Arc<dyn ObjectStore>,
         clock: ClockRef,
     ) -> Result<Self, Error> {
         let failed = |error| Error::io("start the PostgreSQL server", error);
@@ -109,9 +109,9 @@ impl PostgresServer {
             local: address.ip().is_loopback().then_some(access),
             tls,
             dialect,
-            throttle: Throttle::new("postgres", Arc::clone(&clock)),
+            throttle: Throttle::new("postgres", clock),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
-            leaders: Arc::new(Leaders::new(leader, clock).beside(own, files)),
+            leaders: Arc::new(leaders),
         };
         let runtime = runtime.map_err(failed)?;
         rainstorm_base::spawn_on(&runtime, async move {

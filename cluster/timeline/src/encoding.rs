@@ -26,13 +26,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::state::record::{Record, VERSION_4};
+use crate::state::replicated::Update;
 use crate::state::summary::Summary;
 
 const FORMAT: Format = Format::new("timeline", VERSION_4);
 /// The smallest alignment of buffers that Arrow IPC allows.
 const ALIGNMENT: usize = 8;
+/// The most bytes of rows in a small update.
+const SMALL_BYTES: u64 = 64 << 10;
 
-/// A record or a summary.
+/// A record, a summary, or an update for a replica.
 pub(crate) trait Document: Clone + Serialize + DeserializeOwned {
     fn version(&self) -> u32;
 
@@ -59,6 +62,42 @@ impl Document for Summary {
     fn part_lists(&mut self) -> Vec<&mut Vec<Part>> {
         let changes = self.relations.values_mut().flat_map(|relation| &mut relation.changes);
         changes.map(|change| &mut Arc::make_mut(change).parts).collect()
+    }
+}
+
+impl Document for Update {
+    fn version(&self) -> u32 {
+        self.version
+    }
+
+    fn part_lists(&mut self) -> Vec<&mut Vec<Part>> {
+        let changes = self.relations.values_mut().flatten().flat_map(|update| &mut update.changes);
+        changes.map(|change| &mut Arc::make_mut(change).parts).collect()
+    }
+}
+
+impl Update {
+    /// Returns whether it has so few rows that any thread may encode it.
+    pub fn is_small(&self) -> bool {
+        let changes = self.relations.values().flatten().flat_map(|update| &update.changes);
+        let inline = changes.flat_map(|change| &change.parts).filter(|part| matches!(part, Part::Rows(_)));
+        inline.map(Part::bytes).sum::<u64>() <= SMALL_BYTES
+    }
+
+    /// Encodes it like a record.
+    ///
+    /// # Errors
+    /// `Internal`.
+    pub fn encode(&self) -> Result<Bytes> {
+        encode(self)
+    }
+
+    /// Decodes what a leader of the same version has encoded.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn decode(body: &[u8]) -> Result<Self> {
+        decode(body).map_err(|reason| Error::unreadable("the leader's update", reason))
     }
 }
 

@@ -50,6 +50,9 @@ impl Timeline {
 
     /// Registers a relation and lists its files, unless that has been done.
     pub(crate) async fn load(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<Arc<Handle>> {
+        if self.upstream.is_some() {
+            return self.with(relation.url(), |known| Arc::clone(&known.handle));
+        }
         if relation.is_log && self.with(relation.url(), |_| ()).is_err() {
             let take_over = StoredLog::take_over(relation.url(), &self.context);
             let end_row = Box::pin(using_reserve(take_over)).await?;
@@ -94,6 +97,9 @@ impl Timeline {
         }
         relation.stored.foreign = files.foreign;
         relation.rebase(files);
+        drop(shared);
+        // This fails if there is no feed.
+        let _ = self.polled.send(());
         Ok(None)
     }
 

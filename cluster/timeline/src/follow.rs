@@ -1,4 +1,4 @@
-//! Follows the changes of a relation in the leader's process.
+//! Follows the changes of a relation in the process of its timeline.
 
 use std::sync::Arc;
 
@@ -72,6 +72,11 @@ impl Follower {
             checkpoint,
             frontier: frontier.max(switched).unwrap_or_default().max(position.changed),
         })
+    }
+
+    /// Returns the key of its position in its relation.
+    pub(crate) fn number(&self) -> u64 {
+        self.number
     }
 
     /// Counts it as a subscriber, for which the relation keeps the default history.

@@ -4,6 +4,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
+//! - `feed`, `replica`: copy some relations from the leader to another master
 //! - `caching`: reads relations through the keyed store, and keeps that current
 //! - `catalog`: commits the changes of the catalog
 //! - `read`, `write`, `views`, `mirrors`: the operations of statements, views and shared sources
@@ -32,6 +33,7 @@ mod compaction;
 mod cursors;
 mod delegation;
 mod encoding;
+mod feed;
 mod files;
 mod follow;
 mod group;
@@ -46,6 +48,7 @@ mod opener;
 mod past_columns;
 mod position;
 mod read;
+mod replica;
 mod schedule;
 #[cfg(test)]
 mod simulation;
@@ -67,15 +70,18 @@ pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 pub use self::caching::{Found, Probe, are_tiny, stored_bytes, with_uncommitted};
 pub use self::catalog::{WithCatalog, stored_catalog};
 pub use self::cursors::{HeldCursor, Needed};
+pub use self::feed::Feed;
 pub use self::follow::Follower;
 pub use self::history::HistoryStatus;
 pub use self::mirrors::MirrorWrite;
 pub use self::opener::Opener;
 pub use self::past_columns::{check_past_columns, past_difference};
 pub use self::read::{Behind, Moment};
+pub use self::replica::ReplicaTimeline;
+pub use self::state::replicated::Update;
 pub use self::state::record::{CatalogHead, Checkpoint, Input, ViewSpec};
 pub use self::succession::HeldView;
-pub use self::timeline::Timeline;
+pub use self::timeline::{Timeline, Upstream};
 pub use self::view_check::ViewCheck;
 pub use self::views::{ViewCommit, ViewJob};
 pub use self::write::{Access, Locks, Write};

@@ -213,8 +213,10 @@ impl Timeline {
         for run in runs {
             let (context, Run { changes, is_kept_apart }) = (self.context.clone(), run.clone());
             let relation = self.with(&handle.url, |it| Arc::clone(&it.stored.definition))?;
+            let is_replica = self.upstream.is_some();
             let parts = on_thread(async move {
-                let mut writer = PartWriter::new(&relation, &context).keeping_all(is_kept_apart);
+                let writer = PartWriter::new(&relation, &context).keeping_all(is_kept_apart);
+                let mut writer = writer.staying_inline(is_replica);
                 for part in changes.iter().flat_map(|change| &change.parts) {
                     let mut rows = part.read(&relation.schema, &context);
                     while let Some(batch) = rows.try_next().await? {

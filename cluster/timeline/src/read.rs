@@ -163,6 +163,9 @@ impl Timeline {
     /// If this master no longer leads.
     #[boxed]
     pub async fn confirmed_now(&self) -> Result<Timestamp> {
+        if let Some(upstream) = &self.upstream {
+            return upstream.confirm().await.map(|()| self.now());
+        }
         // If that record is this leader's own, it is committed after this call began.
         let next_record = self.shared().state.next_record();
         if self.log.is_fenced(next_record, self.term).await? {
@@ -183,12 +186,19 @@ impl Timeline {
             let shared = self.shared();
             shared.confirmed.max(shared.state.recorded())
         };
-        if at > known {
-            let issued = self.now();
-            self.confirmed_now().await?;
-            let mut shared = self.shared();
-            shared.confirmed = shared.confirmed.max(issued);
-        }
+        if at > known { self.confirm_now().await } else { Ok(()) }
+    }
+
+    /// Like [`confirm`](Self::confirm), for the present. It always asks whether this master still leads.
+    ///
+    /// # Errors
+    /// If this master no longer leads.
+    #[boxed]
+    pub async fn confirm_now(&self) -> Result<()> {
+        let issued = self.now();
+        self.confirmed_now().await?;
+        let mut shared = self.shared();
+        shared.confirmed = shared.confirmed.max(issued);
         Ok(())
     }
 

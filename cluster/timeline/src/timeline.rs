@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::{cores, spawn_heavy};
@@ -15,7 +16,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_relation::Part;
 use rainstorm_relation::index::Indexes;
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +27,7 @@ use crate::log::{Log, Refusal, superseded};
 use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
 use crate::state::State;
 use crate::state::record::{Entries, Entry, Record, VERSION_4};
+use crate::state::summary::Summary;
 use crate::view_check::ViewCheck;
 use crate::written::RecentWrites;
 
@@ -52,6 +54,10 @@ pub struct Timeline {
     /// Holds at most one commit for each statement and each view, because they wait for it.
     commits: mpsc::UnboundedSender<Commit>,
     ticker: Notify,
+    /// Notified after each change of the state that feeds may have to pass on.
+    pub(crate) polled: watch::Sender<()>,
+    /// The leader, if this is the timeline of a replica.
+    pub(crate) upstream: Option<Arc<dyn Upstream>>,
     /// Notified when there may be changes to merge or to store.
     pub(crate) maintenance: Notify,
     /// Cancelled when the master no longer leads.
@@ -62,6 +68,16 @@ impl std::fmt::Debug for Timeline {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Timeline").field("term", &self.term).finish_non_exhaustive()
     }
+}
+
+/// The leader, as a replica calls it.
+#[async_trait]
+pub trait Upstream: Send + Sync {
+    /// Waits for an update that the leader has made after this call, and after checking that it still leads.
+    ///
+    /// # Errors
+    /// If the replica has ended.
+    async fn confirm(&self) -> Result<()>;
 }
 
 /// What the running jobs follow.
@@ -110,7 +126,7 @@ pub(crate) struct Shared {
 }
 
 /// Entries that wait for a record.
-struct Commit {
+pub(crate) struct Commit {
     /// The entries of each of its timestamps.
     steps: Vec<Entries>,
     /// Dropped after the entries are applied, even if their writer has stopped waiting.
@@ -129,9 +145,32 @@ impl Timeline {
     ) -> Result<Arc<Self>> {
         let log = Log::new(store, &context.clock);
         let (summary, unsummarized) = log.open(term).await?;
-        let (next_record, (commits, queue)) = (summary.next_record, mpsc::unbounded_channel());
-        let (readers, jobs) = (BTreeMap::new(), BTreeMap::new());
-        let timeline = Arc::new(Self {
+        let next_record = summary.next_record;
+        let (timeline, queue) = Self::new(log, summary, context, term, followers, stopped);
+        let timeline = Arc::new(timeline);
+        if let Some(lead) = timeline.lead() {
+            tracing::warn!(
+                seconds = lead.as_secs(),
+                "the timeline is ahead of this master's clock"
+            );
+        }
+        timeline.spawn(Arc::clone(&timeline).commit_all(queue, next_record, unsummarized));
+        timeline.spawn(Arc::clone(&timeline).tick());
+        timeline.spawn(Arc::clone(&timeline).maintain());
+        Ok(timeline)
+    }
+
+    /// Creates a timeline without tasks. Also returns the queue of its commits.
+    pub(crate) fn new(
+        log: Log,
+        summary: Summary,
+        context: &ConnectorContext,
+        term: u64,
+        followers: &Arc<Followers>,
+        stopped: &CancellationToken,
+    ) -> (Self, mpsc::UnboundedReceiver<Commit>) {
+        let (commits, queue) = mpsc::unbounded_channel();
+        let timeline = Self {
             context: context.clone(),
             log,
             term,
@@ -144,27 +183,20 @@ impl Timeline {
             started: context.clock.instant(),
             shared: Mutex::new(Shared {
                 state: State::new(summary),
-                readers,
-                jobs,
+                readers: BTreeMap::new(),
+                jobs: BTreeMap::new(),
                 checks: BTreeMap::new(),
                 last_number: 0,
                 confirmed: Timestamp::default(),
             }),
             commits,
             ticker: Notify::new(),
+            polled: watch::Sender::default(),
+            upstream: None,
             maintenance: Notify::new(),
             stopped: stopped.child_token(),
-        });
-        if let Some(lead) = timeline.lead() {
-            tracing::warn!(
-                seconds = lead.as_secs(),
-                "the timeline is ahead of this master's clock"
-            );
-        }
-        timeline.spawn(Arc::clone(&timeline).commit_all(queue, next_record, unsummarized));
-        timeline.spawn(Arc::clone(&timeline).tick());
-        timeline.spawn(Arc::clone(&timeline).maintain());
-        Ok(timeline)
+        };
+        (timeline, queue)
     }
 
     /// Runs a task until it ends or the timeline stops.
@@ -194,6 +226,11 @@ impl Timeline {
         self.shared().state.opened
     }
 
+    /// Returns whether an earlier leader has opened it.
+    pub fn has_predecessor(&self) -> bool {
+        self.shared().state.fences() > 1
+    }
+
     /// Returns whether this master no longer leads.
     pub fn has_stopped(&self) -> bool {
         self.stopped.is_cancelled()
@@ -205,7 +242,7 @@ impl Timeline {
     }
 
     /// Returns the time since it was opened.
-    pub(crate) fn elapsed(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         self.context.clock.instant().since(self.started)
     }
 
@@ -355,6 +392,8 @@ impl Timeline {
                 effects.drain(..).for_each(|effect| shared.perform(effect));
                 due
             };
+            // This fails if there is no feed.
+            let _ = self.polled.send(());
             tokio::select! {
                 () = self.ticker.notified() => {}
                 () = clock.sleep_until(self.started + due.unwrap_or_default()), if due.is_some() => {}

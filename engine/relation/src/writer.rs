@@ -41,6 +41,8 @@ pub struct PartWriter {
     closed: Vec<Part>,
     /// Whether rows that cancel each other are kept too.
     keeps_all: bool,
+    /// Whether it writes no files, however many rows it gets.
+    stays_inline: bool,
 }
 
 /// A file of changes that is being written.
@@ -71,6 +73,7 @@ impl PartWriter {
             open: None,
             closed: Vec::new(),
             keeps_all: false,
+            stays_inline: false,
         }
     }
 
@@ -78,6 +81,12 @@ impl PartWriter {
     #[must_use]
     pub fn keeping_all(self, keeps_all: bool) -> Self {
         Self { keeps_all, ..self }
+    }
+
+    /// Sets whether all rows stay in memory.
+    #[must_use]
+    pub fn staying_inline(self, stays_inline: bool) -> Self {
+        Self { stays_inline, ..self }
     }
 
     /// Adds rows, which keep their order. A retraction and an equal insertion cancel each other if
@@ -103,7 +112,7 @@ impl PartWriter {
             self.held.push(joined);
             self.joined += 1;
         }
-        if self.held_bytes > self.limits.buffer_bytes {
+        if self.held_bytes > self.limits.buffer_bytes && !self.stays_inline {
             self.consolidate().await?;
             if self.held_bytes > self.limits.buffer_bytes / 2 {
                 self.write_held().await?;
@@ -128,7 +137,7 @@ impl PartWriter {
     pub async fn finish(&mut self) -> Result<Vec<Part>> {
         self.consolidate().await?;
         let has_files = self.open.is_some() || !self.closed.is_empty();
-        if has_files || self.held_bytes > self.limits.inline_bytes {
+        if has_files || self.held_bytes > self.limits.inline_bytes && !self.stays_inline {
             self.write_held().await?;
             self.close().await?;
             return Ok(std::mem::take(&mut self.closed));

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tracing_subscriber::EnvFilter;
 
 use crate::clients::writer::Writer;
-use crate::clients::{Client, reader, schema, source, subscriber, windows};
+use crate::clients::{Client, guest, reader, schema, source, subscriber, windows};
 use crate::cluster::{Cluster, FAULTS, Fault};
 use crate::connector::Database;
 use crate::model::{Model, WRITERS};
@@ -73,7 +73,10 @@ impl Run {
 
     fn finish(mut self) -> ! {
         let mut client = self.client("schema");
-        self.cluster.finish("the schema exists", async move { schema::set_up(&mut client).await });
+        self.cluster.finish("the schema exists", async move {
+            schema::set_up(&mut client).await;
+            guest::set_up(&mut client).await;
+        });
         for _ in 0..ROUNDS {
             self.play(self.world.draw(&KINDS).unwrap_or(Round::Calm));
         }
@@ -139,6 +142,19 @@ impl Run {
         actors.push(self.spawn(async move {
             while continues_after(0..1500).await {
                 reader::read_at_random(&mut client).await;
+            }
+        }));
+        let mut client = self.client("poller");
+        actors.push(self.spawn(async move {
+            while continues_after(0..500).await {
+                reader::poll(&mut client).await;
+            }
+        }));
+        let mut admin = self.client("admin");
+        let user = self.client("guest");
+        actors.push(self.spawn(async move {
+            while continues_after(0..3000).await {
+                guest::grant_and_revoke(&mut admin, &user).await;
             }
         }));
         let mut client = self.client("windows");

@@ -36,7 +36,9 @@ pub struct Workers {
 }
 
 impl Workers {
-    pub(crate) fn new(node: &Context) -> Self {
+    /// Lists the workers that a node knows of, without those that only the leader withholds.
+    #[doc(hidden)]
+    pub fn new(node: &Context) -> Self {
         Self {
             membership: Arc::clone(&node.members),
             caller: node.caller.clone(),

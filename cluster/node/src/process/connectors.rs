@@ -8,6 +8,7 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::storage::{LocalStore, Storage};
 use rainstorm_jobs::location::CheckpointFiles;
+use rainstorm_sql_service::Replicas;
 use rainstorm_sql_service::{SharedIndexes, timeline_link};
 
 use crate::context::Context;
@@ -33,6 +34,11 @@ impl Context {
     /// Returns SDFS together with the checkpoint directories on S3.
     pub(super) fn checkpoint_files(&self, connectors: &ConnectorContext) -> Arc<dyn ObjectStore> {
         Arc::new(CheckpointFiles::new(Arc::clone(&self.files), connectors.storage.clone()))
+    }
+
+    /// Returns what serves reads on this master while another one leads. Without it, the leader serves them.
+    pub(super) fn replicas(&self) -> Option<Replicas> {
+        Some(Replicas::new(self.for_master().ok()?, self.leader.clone(), self.limits))
     }
 
     /// Returns the part of the context that a master uses.

@@ -33,6 +33,7 @@ use rainstorm_pgwire::PostgresServer;
 use rainstorm_sdfs as fs;
 use rainstorm_sdfs::{Chunks, Sdfs};
 use rainstorm_sql_service::Master;
+use rainstorm_sql_service::service::leader::Leaders;
 use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -121,11 +122,14 @@ impl Node {
             files: Arc::clone(&files),
             clock: Arc::clone(&clock),
         };
-        let http =
-            http.map(|listener| HttpServer::start_with_origins(listener, config, allowed_origins));
-        let masters = (leader, node.master_role.as_ref().map(MasterRole::current));
+        let own = node.master_role.as_ref().map(MasterRole::current);
+        let replicas = own.as_ref().and_then(|_| node.context.replicas());
+        let http = http.map(|listener| {
+            HttpServer::start_with_replicas(listener, config, allowed_origins, replicas.clone())
+        });
+        let leaders = Leaders::new(leader, Arc::clone(&clock)).beside(own, files).with_replicas(replicas);
         let postgres = postgres
-            .map(|it| PostgresServer::start_in(dialect, it, local, tls, masters, files, clock));
+            .map(|listener| PostgresServer::start_for(leaders, dialect, listener, local, tls, clock));
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
             Ok((postgres, http)) => node.public = PublicServers { postgres, http, console_url },
             Err(error) => {

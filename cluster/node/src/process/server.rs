@@ -19,7 +19,7 @@ use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql_service::{
     alignment_service, client_service, current_worker_service, ingest_service, session_service,
-    statement_service, timeline_service, user_service,
+    replica_service, statement_service, timeline_service, user_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
@@ -203,6 +203,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(current_worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.current.clone().map(timeline_service))
+        .add_optional_service(parts.current.clone().map(replica_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::current_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service))

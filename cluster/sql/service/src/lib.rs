@@ -6,6 +6,7 @@
 //!
 //! - `backup`: what a backup lacks, and the jobs that a restored cluster does not start
 //! - `service`: sessions that return final answers, by calling the leader
+//! - `replica`: serves small queries and subscriptions on a master that does not lead
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `ingest`: stores the rows that are posted to tables
@@ -52,6 +53,7 @@ mod planning;
 #[doc(hidden)]
 pub mod planning_threads;
 mod quoting;
+mod replica;
 mod rescale;
 mod script;
 mod secrets;
@@ -80,13 +82,15 @@ pub use self::answer::consolidate::Consolidator;
 pub use self::compat::Fold;
 pub use self::grpc::{
     Current, alignment_service, client_service, current_worker_service, ingest_service,
-    session_service, statement_service, timeline_link, timeline_service, user_service,
+    replica_service, session_service, statement_service, timeline_link, timeline_service, user_service,
     worker_service,
 };
 pub use self::inference::FileInference;
 #[doc(hidden)]
 pub use self::limits::{QueryLimits, Quota};
 pub use self::master::Master;
+#[doc(hidden)]
+pub use self::replica::Replicas;
 #[doc(hidden)]
 pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]

@@ -92,6 +92,7 @@ impl Master {
                 pipelines,
                 sessions,
                 plans: Plans::default(),
+                leases: script::replicas::Leases::default(),
                 runtime: tokio::runtime::Handle::current(),
                 routers: crate::subscription::Routers::default(),
                 turns: Arc::default(),

@@ -5,8 +5,10 @@
 //! changes of the inputs up to the tick, and commits its output at that timestamp.
 //!
 //! - `spans`: the timestamps at which a relation is exact
+//! - `replicated`: the spans that a replica gets from the leader
 //! - `ticks`: issues ticks, and moves each view through its queue of them
 
+mod replicated;
 mod spans;
 #[cfg(test)]
 mod tests;

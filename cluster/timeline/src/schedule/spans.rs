@@ -3,9 +3,10 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use rainstorm_core::connector::timeline::Timestamp;
+use serde::{Deserialize, Serialize};
 
 /// An interval of timestamps, both ends included, in which a relation is exact and does not change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Span {
     pub(crate) from: Timestamp,
     /// [`Timestamp::MAX`] while the span is *open*: it lasts until the relation or an input changes.
@@ -56,6 +57,11 @@ impl Spans {
             }
             _ => self.0.push_back(span),
         }
+    }
+
+    /// Keeps only the spans that begin in a range.
+    pub(super) fn retain_from(&mut self, starts: std::ops::Range<Timestamp>) {
+        self.0.retain(|span| starts.contains(&span.from));
     }
 
     /// Keeps only the last span, and those that contain one of the timestamps.

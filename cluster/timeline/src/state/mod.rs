@@ -3,6 +3,7 @@
 //! - `record`: the records, and the durable state of a relation
 //! - `summary`: the durable state of all relations
 //! - `relation`: a relation with its files and its readers
+//! - `replicated`: the updates that a replica gets
 //! - `versions`: how far back a history reaches
 //! - `default_history`: when a relation keeps a history for its subscribers
 //! - `refreshes`: which changes a webhook gets apart
@@ -11,6 +12,7 @@ mod default_history;
 pub(crate) mod record;
 pub(crate) mod refreshes;
 pub(crate) mod relation;
+pub(crate) mod replicated;
 pub(crate) mod summary;
 pub(crate) mod versions;
 
@@ -184,6 +186,11 @@ impl State {
     /// Returns the timestamp of the last applied record.
     pub(crate) fn recorded(&self) -> Timestamp {
         self.log.at
+    }
+
+    /// Returns how many leaders have opened the log, as far as it remembers.
+    pub(crate) fn fences(&self) -> usize {
+        self.log.fences.len()
     }
 
     /// Returns the last change of the catalog.
@@ -385,6 +392,7 @@ impl State {
                 && is_free(next)
                 && (one.is_stored, one.at > apart) == (next.is_stored, next.at > apart)
                 && boundaries.range(one.at..next.at).next().is_none()
+                && !relation.is_some_and(|known| known.may_be_flushed_apart(one, next))
         });
         let run =
             |run: &[Arc<Change>]| Run { changes: run.to_vec(), is_kept_apart: run[0].at > apart };

@@ -120,6 +120,8 @@ pub(crate) struct Relation {
     /// The timestamps up to which flushes have tried to write its present files. Any of them may
     /// turn out to have succeeded.
     pub(super) attempts: BTreeSet<Timestamp>,
+    /// On a replica, the ranges of timestamps whose changes the leader has merged. A flush may end anywhere else.
+    pub(super) merged_by_leader: Option<Vec<(Timestamp, Timestamp)>>,
     /// Whether its files may have a commit that it has not seen.
     pub(crate) is_suspect: bool,
     /// Whether changes have been written to its files since their last compaction.
@@ -169,6 +171,7 @@ impl Relation {
             pinned: BTreeMap::new(),
             shown: Cell::default(),
             attempts: BTreeSet::new(),
+            merged_by_leader: None,
             is_suspect: false,
             needs_compaction: false,
             second_round: None,
@@ -239,6 +242,13 @@ impl Relation {
     pub(crate) fn unstored(&self) -> impl Iterator<Item = &Arc<Change>> {
         let stored = self.files().map(|files| files.at).unwrap_or_default();
         self.stored.between(stored, Timestamp::MAX).filter(|change| !change.is_stored)
+    }
+
+    /// Returns whether this is a replica, and the leader may yet flush one change without the next.
+    pub(super) fn may_be_flushed_apart(&self, one: &Change, next: &Change) -> bool {
+        self.merged_by_leader.as_ref().is_some_and(|merged| {
+            !merged.iter().any(|(first, last)| *first <= one.first_at && next.at <= *last)
+        })
     }
 
     /// Replaces a run of its changes by one with these parts, unless the run has been dropped.

@@ -1,7 +1,9 @@
 //! Tests of the log and of [`Timeline`](crate::Timeline), on a store in memory.
 
 mod cursors;
+mod delegation;
 mod jobs;
+mod replicas;
 mod leaders;
 mod log;
 mod store;

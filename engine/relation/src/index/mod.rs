@@ -227,6 +227,11 @@ impl Indexes {
         self.open(&Snapshot::of_files(&snapshot.relation, files), layout, u64::MAX).await.map(drop)
     }
 
+    /// Frees the runs of the changes that no snapshot has any more.
+    pub fn drop_flushed(&self) {
+        self.cache.drop_flushed();
+    }
+
     /// Deletes the stored runs of the files that a snapshot lacks. With `indexes`, it also deletes those of
     /// all other indexes but the key.
     ///

@@ -1,5 +1,6 @@
 //! The clients, which know the cluster only through SQL.
 
+pub(crate) mod guest;
 mod jobs;
 pub(crate) mod reader;
 pub(crate) mod schema;
@@ -128,6 +129,7 @@ impl Client {
     /// Reads relations in one statement, and checks their rows. Returns false if the statement fails.
     async fn read(&mut self, relations: &[String], key: Option<i64>) -> bool {
         let acknowledged = self.world.model().acknowledged;
+        let flushed = self.world.model().flushed;
         let rows = match self.execute(&select(relations, key)).await {
             Ok(answer) => answer.rows(),
             Err(error) => {
@@ -145,9 +147,11 @@ impl Client {
             Seen { relation: relation.clone(), key, rows: own.map(Row::of).collect() }
         };
         let mut seen: Vec<_> = relations.iter().enumerate().map(part).collect();
-        if relations.iter().all(|relation| TABLES.contains(&relation.as_str())) {
-            // It must see all writes, but that does not oblige the session's later reads of views.
-            let checked = self.world.model().check(&mut seen, later(self.floor, acknowledged));
+        let has_only_tables = relations.iter().all(|relation| TABLES.contains(&relation.as_str()));
+        if has_only_tables || relations.len() == 1 {
+            // It must see these writes, but that does not oblige the session's later reads of views.
+            let due = if has_only_tables { acknowledged } else { flushed };
+            let checked = self.world.model().check(&mut seen, later(self.floor, due));
             checked.unwrap_or_else(|violation| self.fail(violation));
         }
         self.check(&mut seen);

@@ -15,6 +15,18 @@ pub(crate) async fn read_at_random(client: &mut Client) {
     client.read(&relations, key).await;
 }
 
+/// Repeats one read, which another master then answers from its replica.
+pub(crate) async fn poll(client: &mut Client) {
+    let world = client.world;
+    let known = world.model().relations();
+    let relations = Vec::from_iter(world.pick(&known));
+    let key = world.chance(0.5).then(|| world.number(0..4));
+    for _ in 0..8 {
+        client.read(&relations, key).await;
+        world.pause(0..500).await;
+    }
+}
+
 /// Waits until all relations can be read with all acknowledged writes.
 pub(crate) async fn read_everything(client: &mut Client) {
     let relations = client.world.model().relations();
@@ -27,6 +39,8 @@ async fn flush(client: &mut Client) -> bool {
     let acknowledged = client.world.model().acknowledged;
     let Err(error) = client.execute("FLUSH").await else {
         client.floor = later(client.floor, acknowledged);
+        let model = &mut *client.world.model();
+        model.flushed = later(model.flushed, acknowledged);
         return true;
     };
     client.tolerate(&error);

@@ -1,6 +1,6 @@
-//! A leader and one to four workers, and the faults that strike them.
+//! A leader, two other masters and one to four workers, and the faults that strike them.
 //!
-//! A failover starts a new master, because a master that does not lead only takes part in Raft.
+//! A failover starts a new master. The other two only serve reads.
 
 mod membership;
 mod node;
@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rainstorm_membership::{Event, Member, Membership as _, NodeId, Role};
 use rainstorm_net::dial::Caller;
+use rainstorm_sql_service::Replicas;
 use rainstorm_sql_service::backup::Outside;
 use rainstorm_sql_service::service::leader::Leaders;
 use tokio::runtime::Handle;
@@ -25,6 +26,7 @@ use crate::settings::Mistake;
 use crate::world::{Scheduler, Store, World};
 
 const WORKERS: [&str; 4] = ["worker-1", "worker-2", "worker-3", "worker-4"];
+const READING_MASTERS: [&str; 2] = ["reading-1", "reading-2"];
 const SLOTS: usize = 2;
 /// The simulated time after which waiting for the cluster fails the run.
 const PATIENCE: Duration = Duration::from_mins(3);
@@ -36,6 +38,8 @@ pub(crate) enum Fault {
     FreezeLeader,
     /// The leader learns at once that it has lost its term.
     DeposeLeader,
+    /// Another master hears nothing from the leader for a while, and its clients keep reading.
+    CutOffMaster,
     KillWorker,
     FreezeWorker,
     /// A worker joins, or one leaves permanently.
@@ -45,10 +49,11 @@ pub(crate) enum Fault {
     Outage,
 }
 
-pub(crate) const FAULTS: [(Fault, usize); 8] = [
+pub(crate) const FAULTS: [(Fault, usize); 9] = [
     (Fault::KillLeader, 3),
     (Fault::FreezeLeader, 3),
     (Fault::DeposeLeader, 1),
+    (Fault::CutOffMaster, 3),
     (Fault::KillWorker, 2),
     (Fault::FreezeWorker, 1),
     (Fault::ResizeCluster, 2),
@@ -63,6 +68,8 @@ pub(crate) struct Cluster {
     members: Arc<Members>,
     /// The process of the clients.
     pub(crate) clients: Handle,
+    /// The handle of each of the `READING_MASTERS`.
+    replicas: Vec<Replicas>,
     term: u64,
     /// How many of the `WORKERS` are members.
     workers: usize,
@@ -80,6 +87,7 @@ impl Cluster {
             scheduler,
             store: Store::new(world),
             members: Arc::default(),
+            replicas: Vec::new(),
             term: 0,
             workers: world.pick(&[1, 2, 2, 3]).expect("a number"),
             starts: 0,
@@ -89,11 +97,12 @@ impl Cluster {
         cluster
     }
 
-    /// Returns the connection through which clients reach the leader.
+    /// Returns the connection through which a client reaches the leader. Two in three also read from another master.
     pub(crate) fn leaders(&self) -> Arc<Leaders> {
         let _entered = self.clients.enter();
         let route = route_to_leader(&self.members, Caller::default());
-        Arc::new(Leaders::new(route, Arc::clone(&self.world.time) as _))
+        let replicas = self.replicas.get(self.world.number(0..3) as usize).cloned();
+        Arc::new(Leaders::new(route, Arc::clone(&self.world.time) as _).with_replicas(replicas))
     }
 
     pub(crate) fn wait_until(&mut self, expectation: &str, condition: impl Fn() -> bool) {
@@ -140,6 +149,7 @@ impl Cluster {
                 self.run_for(0..1000);
                 self.remove(&leader);
             }
+            Fault::CutOffMaster => self.cut_off_master(),
             Fault::KillWorker => {
                 self.scheduler.kill(worker);
                 self.run_for(0..1000);
@@ -173,8 +183,8 @@ impl Cluster {
     pub(crate) fn restore(&mut self, backup: Store) {
         self.world.trace("fault", "Restore");
         self.remove(&self.leader());
-        for worker in self.workers() {
-            self.remove(worker);
+        for node in self.workers().iter().chain(&READING_MASTERS) {
+            self.remove(node);
         }
         self.store = backup.clone();
         let detach = async move { Outside::of(Arc::new(backup)).await?.detach(false).await };
@@ -196,6 +206,14 @@ impl Cluster {
         drop(leadership);
         self.run_for(0..500);
         self.remove(leader);
+    }
+
+    /// The statements of its clients run in their own process, and so still find its last state.
+    fn cut_off_master(&mut self) {
+        let master = self.world.pick(&READING_MASTERS).expect("there are masters");
+        self.scheduler.set_frozen(master, true);
+        self.run_for(500..5000);
+        self.scheduler.set_frozen(master, false);
     }
 
     fn resize(&mut self) {
@@ -220,6 +238,13 @@ impl Cluster {
     fn start_nodes(&mut self) {
         for worker in self.workers() {
             self.start_worker(worker);
+        }
+        self.replicas.clear();
+        for name in READING_MASTERS {
+            let node = self.join(name, Role::Master);
+            let process = self.scheduler.start(name);
+            let _entered = process.enter();
+            self.replicas.push(node.replicas());
         }
         self.elect();
     }

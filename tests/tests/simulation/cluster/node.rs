@@ -51,18 +51,11 @@ impl Node {
             .add_service(sql::statement_service(current.clone()))
             .add_service(sql::current_worker_service(current.clone()))
             .add_service(sql::alignment_service(current.clone()))
-            .add_service(sql::timeline_service(current));
+            .add_service(sql::timeline_service(current.clone()))
+            .add_service(sql::user_service(current.clone()))
+            .add_service(sql::replica_service(current));
         rainstorm_base::spawn(serve(services, self.listen(), drop));
-        let context = Context {
-            address: self.member.address.to_string(),
-            writer: format!("{}-{}", self.member.uuid, self.member.incarnation),
-            caller: self.caller(),
-            members: Arc::clone(&self.members) as _,
-            clock: self.clock(),
-            files: Arc::clone(&self.files),
-            records: None,
-            connectors: self.connectors(&route_to_leader(&self.members, self.caller())),
-        };
+        let context = self.context();
         let master = loop {
             match Box::pin(Master::open(context.clone(), term)).await {
                 Ok(master) => break Arc::new(master),
@@ -96,7 +89,13 @@ impl Node {
             .add_service(worker.current_service())
             .add_service(worker.notices_service())
             .add_service(worker.outbox_service())
-            .add_service(QueryService::server(connectors, functions, caller, slots));
+            .add_service(QueryService::server(
+                connectors,
+                functions,
+                caller,
+                slots,
+                rainstorm_sql_service::run_worker_task,
+            ));
         let links = Links {
             own: self.caller(),
             refusals: Refusals::new(self.clock()),
@@ -104,6 +103,25 @@ impl Node {
         };
         let accept = move |link| drop(rainstorm_base::spawn(links.clone().accept(Box::new(link))));
         serve(services, self.listen(), accept).await;
+    }
+
+    /// Returns what serves the reads of a master that never leads. The current runtime runs that.
+    pub(super) fn replicas(&self) -> sql::Replicas {
+        let leader = route_to_leader(&self.members, self.caller());
+        sql::Replicas::new(self.context(), leader, sql::QueryLimits::default())
+    }
+
+    fn context(&self) -> Context {
+        Context {
+            address: self.member.address.to_string(),
+            writer: format!("{}-{}", self.member.uuid, self.member.incarnation),
+            caller: self.caller(),
+            members: Arc::clone(&self.members) as _,
+            clock: self.clock(),
+            files: Arc::clone(&self.files),
+            records: None,
+            connectors: self.connectors(&route_to_leader(&self.members, self.caller())),
+        }
     }
 
     fn listen(&self) -> Incoming {

@@ -124,6 +124,8 @@ pub(crate) struct Model {
     versions: [Vec<Version>; AUTHORS],
     /// The versions that are known to be committed.
     pub(crate) acknowledged: Moment,
+    /// The versions that a FLUSH has waited for. Every session must see them in any single relation.
+    pub(crate) flushed: Moment,
     possible: BTreeSet<Moment>,
     /// The first query of every view that there has been. Names are not reused.
     pub(crate) first_queries: BTreeMap<String, Query>,
@@ -139,6 +141,7 @@ impl Default for Model {
         Self {
             versions: std::array::from_fn(|_| vec![Version::default()]),
             acknowledged: Moment::default(),
+            flushed: Moment::default(),
             possible: BTreeSet::from([Moment::default()]),
             first_queries: BTreeMap::new(),
             views: Vec::new(),

@@ -4,6 +4,7 @@ mod client;
 mod dialect;
 mod final_rows;
 mod ingest;
+mod replicas;
 mod sessions;
 mod statements;
 mod timeline;
@@ -15,6 +16,7 @@ use rainstorm_master::service::WorkerService;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::current::master::master_server::MasterServer as CurrentMasterServer;
+use rainstorm_proto::current::replicas::replicas_server::ReplicasServer;
 use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::master::timeline_server::TimelineServer;
@@ -27,6 +29,7 @@ use tonic::Status;
 
 use self::client::ClientApi;
 use self::ingest::IngestApi;
+use self::replicas::ReplicaApi;
 use self::sessions::SessionApi;
 use self::statements::StatementApi;
 use self::timeline::TimelineApi;
@@ -92,6 +95,12 @@ pub fn alignment_service(current: Current) -> AlignmentServer<WorkerService> {
 #[doc(hidden)]
 pub fn timeline_service(current: Current) -> TimelineServer<TimelineApi> {
     TimelineServer::new(TimelineApi(current))
+}
+
+/// Returns the service that feeds the replicas of other masters.
+#[doc(hidden)]
+pub fn replica_service(current: Current) -> ReplicasServer<ReplicaApi> {
+    ReplicasServer::new(ReplicaApi(current))
 }
 
 /// Returns this node's master, or `UNAVAILABLE` if it is not the leader.

@@ -1,5 +1,6 @@
 //! Plans a script in its session. [`restored`] finds the settings and semantics of a restored one.
 
+mod definitions;
 mod planned;
 mod replanning;
 mod restored;
@@ -38,6 +39,7 @@ use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::definitions::DefinitionChanges;
 pub(crate) use self::planned::{Planned, RequestHost};
 pub(crate) use self::replanning::{ReplanInputs, Replanner};
 pub(crate) use self::settings::usable_slots;
@@ -87,10 +89,21 @@ pub(crate) struct ScriptPlanner {
 }
 
 impl ScriptPlanner {
+    /// Creates the planner of a leader.
     pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
+        let planner = Self::without_timeline(node, workers);
+        Self {
+            catalog: planner.catalog.in_cluster(timeline),
+            storage: planner.storage.with_extension(Arc::clone(timeline)),
+            ..planner
+        }
+    }
+
+    /// Creates a planner that neither flushes tables nor knows their recent rows.
+    pub(crate) fn without_timeline(node: &Context, workers: &Workers) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()).in_cluster(timeline),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
             sessions: Sessions::default(),
             uncommitted: OpenDefinitions::default(),
             users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
@@ -98,7 +111,7 @@ impl ScriptPlanner {
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
             members: Arc::clone(&node.members),
-            storage: node.connectors.storage.clone().with_extension(Arc::clone(timeline)),
+            storage: node.connectors.storage.clone(),
             writer: node.writer.clone(),
             hosts: OnceLock::new(),
             planner,

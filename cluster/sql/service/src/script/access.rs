@@ -9,7 +9,6 @@ use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::secret::SecretKeys;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::Needs;
-use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::steps::{PipelineId, PipelineStep, Step};
 use rainstorm_planner::syntax::SecretCommand;
 use rainstorm_planner::users::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
@@ -18,7 +17,7 @@ use rainstorm_proto::client::{ExecuteRequest, Job};
 use super::{ScriptRun, Scripts};
 use crate::events::Stop;
 use crate::job_names;
-use crate::planning::{Planned, ScriptPlanner, VIEW_VARIABLE};
+use crate::planning::{Planned, VIEW_VARIABLE};
 use crate::users::{check_owner, denied, logged_name};
 
 impl Scripts {
@@ -157,25 +156,8 @@ impl ScriptRun {
             return steps.await;
         }
         let login = self.session.user.as_ref().map(|user| user.identity.as_str());
-        let planner @ ScriptPlanner { catalog, users, .. } = &*self.scripts.planner;
         let transaction = self.session.transaction().map(|open| open.id.clone());
-        let mut changes = catalog.changes();
-        let revoked = async {
-            loop {
-                let changed_users = users.changed();
-                let (snapshot, accounts) = (
-                    planner.seen_by(transaction.as_deref()).await?.snapshot,
-                    users.for_planner().await?,
-                );
-                if let Err(error) = needs.check_for(login, &snapshot.catalog, &accounts) {
-                    return Err(SqlErrors::from(SqlError { line: 0, ..error }).into());
-                }
-                tokio::select! {
-                    _ = changes.changed() => {}
-                    () = changed_users => {}
-                }
-            }
-        };
+        let revoked = self.scripts.planner.until_revoked(needs, login, transaction.as_deref());
         // The privileges are checked before any further row is sent.
         tokio::select! {
             biased;

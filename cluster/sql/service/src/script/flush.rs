@@ -42,6 +42,7 @@ impl ScriptRun {
             }
             send(events, Event::Warning(warning)).await?;
         }
+        Box::pin(scripts.await_replicas()).await;
         send(events, Event::Message("FLUSH".to_owned())).await
     }
 }

@@ -1,5 +1,6 @@
 //! Runs scripts. A script is planned as a whole and then run step by step.
 //!
+//! - [`request`]: chooses how a request runs, and reports its outcome
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`results`]: says where results go, and what their directories already hold
 //! - [`audience`]: keeps the names of hidden objects out of messages
@@ -18,6 +19,7 @@
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
 //! - [`subscribe`]: the subscribers of tables and views
+//! - [`replicas`]: feeds the masters that serve reads beside the leader
 //! - [`full_disk`]: removes rows although the disks are full
 //! - [`sessions`], [`caller`]: the sessions of clients, and that of one script
 //! - [`history`]: reads the past of relations
@@ -56,6 +58,8 @@ pub(crate) mod purge;
 pub(crate) mod reading;
 mod remove;
 pub(crate) mod repeat;
+pub(crate) mod replicas;
+mod request;
 pub(crate) mod results;
 pub(crate) mod resume;
 pub(crate) mod sessions;
@@ -84,7 +88,6 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
-use rainstorm_base::sync::lock;
 use rainstorm_core::results::Announcement;
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::{Epoch, JobId};
@@ -95,9 +98,7 @@ use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::steps::{CreatedTable, RUN_ID, Step};
-use rainstorm_planner::users::USER;
-use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted};
+use rainstorm_proto::client::{ExecuteRequest, JobStarted};
 use rainstorm_timeline::{Timeline, Timestamp};
 
 use self::background::with_background;
@@ -110,16 +111,14 @@ use self::purge::Purges;
 use self::reading::Relations;
 use self::sessions::Sessions;
 use self::transaction::alterations::PlannedWrites;
-use self::transaction::implicit::ImplicitControl;
 use self::views::warnings::ViewWarnings;
 use self::write::Writes;
 use crate::batch::BatchQueries;
-use crate::events::{Events, Stop, send};
+use crate::events::{Events, Stop};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 
 use crate::rescale::Rescaler;
-use crate::session::advisory::check_not_lost;
 use crate::statements::Statements;
 use crate::subscription::{Routers, Turns};
 
@@ -142,6 +141,7 @@ pub(crate) struct Scripts {
     pub(crate) writes: Writes,
     pub(crate) purges: Arc<Purges>,
     pub(crate) plans: Plans,
+    pub(crate) leases: replicas::Leases,
     /// The runtime on which scripts run.
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) routers: Routers,
@@ -160,49 +160,6 @@ impl Scripts {
     /// Returns the timeline of this leader.
     pub(crate) async fn timeline(&self) -> rainstorm_core::Result<Arc<Timeline>> {
         self.runner.timeline().open().await
-    }
-
-    /// Like [`execute`](Self::execute), but its messages may name any object.
-    async fn execute_unmasked(
-        self: Arc<Self>,
-        request: ExecuteRequest,
-        resumed: Option<Resumed>,
-        events: Events,
-    ) {
-        let identity = request.variables.get(USER).cloned();
-        let client = self.sessions.clients.of(&request);
-        let ended = if let Err(lost) = check_not_lost(&request, client.as_deref()) {
-            Err(lost)
-        } else if let Some(control) = ImplicitControl::of(&request) {
-            self.control_implicit(control, &request, &events).boxed().await
-        } else {
-            match self.answer_repeated(&request, &events).boxed().await.transpose() {
-                None if resumed.is_none()
-                    && let Some(parts) = split::parts(&request) =>
-                {
-                    self.run_parts(&request, parts, &events).boxed().await
-                }
-                None => Arc::clone(&self).run(request, resumed, &events).await,
-                Some(answered) => answered,
-            }
-        };
-        let changes = client
-            .as_ref()
-            .map(|client| std::mem::take(&mut *lock(&client.setting_changes)))
-            .unwrap_or_default();
-        let advisory_locks = client.and_then(|client| client.token_of_locks());
-        let last = match ended {
-            Ok(Timestamp(timestamp)) => {
-                Event::Finished(Finished { timestamp, changes, advisory_locks })
-            }
-            Err(stop) => {
-                let Some(failed) = stop.into_failure() else { return };
-                self.planner.users.log.statement_failed(identity.as_deref(), &failed);
-                Event::Failed(failed)
-            }
-        };
-        // The client may have disconnected.
-        let _ = send(&events, last).await;
     }
 
     /// Returns the timestamp of the script's last write, or 0.
@@ -303,6 +260,8 @@ pub(crate) struct ScriptRun {
     pub(crate) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(crate) fresh: bool,
+    /// The URL of the relation that the client's own master sends to it, if it subscribes.
+    served_by_replica: Option<String>,
     /// The savepoint that one of its jobs starts from.
     pub(crate) from: Option<String>,
     /// The settings in effect before the script.
@@ -375,6 +334,7 @@ impl ScriptRun {
             is_view: request.variables.contains_key(VIEW_VARIABLE),
             restore,
             fresh: request.fresh,
+            served_by_replica: request.variables.get(replicas::SERVED_VARIABLE).cloned(),
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
             settings: planned.settings.clone(),
             definitions: planned.definitions.clone(),

@@ -123,7 +123,7 @@ impl Scripts {
         resumed: Option<&str>,
     ) -> Result<Planned, Stop> {
         if resumed.is_none()
-            && let Some(planned) = self.planned_from_cache(transaction, request).await
+            && let Some(planned) = self.plan_cache().planned_from_cache(transaction, request).await
         {
             return Ok(planned);
         }

@@ -5,12 +5,13 @@
 
 use std::fmt::Write as _;
 use std::num::NonZero;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lru::LruCache;
 use rainstorm_base::sync::lock;
-use rainstorm_base::time::Instant;
+use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::memory::ProcessBudget;
@@ -27,7 +28,8 @@ use super::Scripts;
 use super::basis::Basis;
 use super::views::warnings::Lineage;
 use crate::events::Stop;
-use crate::planning::Planned;
+use crate::limits::Limit;
+use crate::planning::{Planned, ScriptPlanner};
 use crate::session::clients::Protocol;
 use crate::session::state::SessionState;
 use crate::sql_state;
@@ -42,9 +44,9 @@ const ENTRIES_MIN: NonZero<usize> = NonZero::new(64).expect("not zero");
 const ENTRIES_MAX: usize = 4096;
 const SIGHTINGS_MAX: NonZero<usize> = NonZero::new(16_384).expect("not zero");
 /// A longer statement has no shape. An INSERT of values then gets a plan even if it is not repeated.
-pub(super) const SHORT_BYTES: usize = 16 << 10;
+pub(crate) const SHORT_BYTES: usize = 16 << 10;
 
-/// The plans of one leader.
+/// The plans of one master.
 pub(crate) struct Plans {
     entries: Mutex<LruCache<String, (Entry, Instant)>>,
     /// When each key without an entry was last asked for, by its hash.
@@ -61,16 +63,43 @@ enum Entry {
 }
 
 /// A cached plan, with all that its statements need.
-pub(super) struct KeptPlan {
-    pub(super) plan: CachedPlan,
+pub(crate) struct KeptPlan {
+    pub(crate) plan: CachedPlan,
     /// The first statement, without its step.
-    pub(super) planned: Planned,
+    pub(crate) planned: Planned,
     pub(super) limits: TransactionLimits,
     /// One for each materialized view that it reads.
     pub(super) lineages: Vec<Lineage>,
     /// The tables of sources that it reads.
     pub(super) mirrors: Vec<Arc<TableDefinition>>,
     basis: Basis,
+    /// Whether a replica has left one of its statements to the batch engine.
+    is_too_large: AtomicBool,
+}
+
+impl KeptPlan {
+    /// Makes a replica send its later statements to the leader at once.
+    pub(crate) fn note_too_large(&self) {
+        self.is_too_large.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.is_too_large.load(Relaxed)
+    }
+
+    /// Returns whether it reads a materialized view.
+    pub(crate) fn reads_view(&self) -> bool {
+        !self.lineages.is_empty()
+    }
+}
+
+/// The cache of a master, with all that fills it.
+#[derive(Clone, Copy)]
+pub(crate) struct PlanCache<'a> {
+    pub(crate) plans: &'a Plans,
+    pub(crate) planner: &'a ScriptPlanner,
+    pub(crate) plannings: &'a Limit,
+    pub(crate) clock: &'a ClockRef,
 }
 
 /// A statement of a session.
@@ -184,8 +213,15 @@ pub(crate) struct Filling<'a> {
 }
 
 impl Scripts {
+    pub(super) fn plan_cache(&self) -> PlanCache<'_> {
+        let Self { plans, planner, statements, node, .. } = self;
+        PlanCache { plans, planner, plannings: &statements.plannings, clock: &node.clock }
+    }
+}
+
+impl PlanCache<'_> {
     /// Returns the plan of a statement with this shape.
-    pub(super) async fn kept_plan(
+    pub(crate) async fn kept_plan(
         &self,
         asked: Asked<'_>,
         shape: &Shape<'_>,
@@ -199,7 +235,7 @@ impl Scripts {
             entry = self.entry(&key, asked, state).await;
         }
         if entry.is_none() {
-            let now = self.node.clock.instant();
+            let now = self.clock.instant();
             let filling =
                 filling.filter(|filling| filling.counts && self.plans.is_repeated(&key, now))?;
             let new = Box::pin(self.new_entry(asked, filling, is_exact)).await?;
@@ -221,7 +257,7 @@ impl Scripts {
             return entry.plan();
         }
         let (now, is_long) =
-            (self.node.clock.instant(), asked.statement.text().len() > SHORT_BYTES);
+            (self.clock.instant(), asked.statement.text().len() > SHORT_BYTES);
         (is_long || filling.counts && self.plans.is_repeated(&key, now)).then_some(())?;
         let first = asked.statement.up_to_first_row()?;
         let entry = match Box::pin(self.new_entry(
@@ -242,11 +278,11 @@ impl Scripts {
 
     /// Returns the entry of a key, unless it is outdated.
     async fn entry(&self, key: &str, asked: Asked<'_>, state: &SessionState) -> Option<Entry> {
-        let entry = self.plans.get(key, self.node.clock.instant())?;
+        let entry = self.plans.get(key, self.clock.instant())?;
         let Entry::Plan(kept) = &entry else { return Some(entry) };
         let transaction = asked.transaction(state);
         let is_valid = *kept.planned.temporary() == state.temporary
-            && kept.basis.holds(asked.user, transaction.as_deref(), &self.planner).await;
+            && kept.basis.holds(asked.user, transaction.as_deref(), self.planner).await;
         is_valid.then_some(entry)
     }
 
@@ -262,7 +298,7 @@ impl Scripts {
         };
         let request = (filling.request)(asked.statement)?;
         let user = self.planner.users.sender_of(&request).await.ok()?;
-        let _permit = self.statements.plannings.admit(user.as_ref()).ok()?;
+        let _permit = self.plannings.admit(user.as_ref()).ok()?;
         let mut planned = match self.planner.plan(&request, None).await {
             Ok(planned)
                 if planned.uncommitted.is_some() || !planned.catalog_changes().is_empty() =>
@@ -291,7 +327,7 @@ impl Scripts {
         let names = plan.relations.iter().map(|relation| relation.name.as_str());
         let names = names.chain(lineages.iter().flat_map(Lineage::names)).chain(shape.words());
         let (basis, limits) = (Basis::of(&planned, names)?, planned.transaction_limits());
-        Some(Entry::Plan(Arc::new(KeptPlan { plan, planned, limits, lineages, mirrors, basis })))
+        Some(Entry::Plan(Arc::new(KeptPlan { plan, planned, limits, lineages, mirrors, basis, is_too_large: AtomicBool::new(false) })))
     }
 
     /// Returns the planned script of a request whose plan is cached.
@@ -308,7 +344,7 @@ impl Scripts {
             .kept_plan(asked, &shape, &state, None)
             .await
             .filter(|_| seen.uncommitted.is_none())?;
-        let arguments = kept.plan.arguments(&shape, self.node.clock.now_ms())?;
+        let arguments = kept.plan.arguments(&shape, self.clock.now_ms())?;
         Some(kept.planned.repeated(kept.plan.step(&arguments)?, seen, state))
     }
 }

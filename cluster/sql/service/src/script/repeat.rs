@@ -188,7 +188,7 @@ impl Scripts {
     ) -> Option<(Arc<KeptPlan>, Input)> {
         if let Some(insert) = ValuesInsert::of(asked.statement, asked.values)
             && !asked.statement.text().contains("${")
-            && let Some(kept) = self.kept_values_plan(asked, &insert, state, filling).boxed().await
+            && let Some(kept) = self.plan_cache().kept_values_plan(asked, &insert, state, filling).boxed().await
             && let Action::Write(write) = &kept.plan.action
             && let Some(columns) =
                 write.values.as_ref().and_then(|values| values.columns(&insert, now))
@@ -197,7 +197,7 @@ impl Scripts {
             return Some((Arc::clone(&kept), Input::Values(rows.ok()?)));
         }
         let shape = Shape::of(asked.statement, asked.values)?;
-        let kept = self.kept_plan(asked, &shape, state, Some(filling)).await?;
+        let kept = self.plan_cache().kept_plan(asked, &shape, state, Some(filling)).await?;
         let arguments = kept.plan.node.as_ref().and_then(|_| kept.plan.arguments(&shape, now))?;
         Some((kept, Input::Arguments(arguments)))
     }

@@ -8,13 +8,14 @@ use rainstorm_core::Error;
 use rainstorm_core::time::Zone;
 use rainstorm_planner::steps::{Subscription, SubscriptionOptions};
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_timeline::Access;
+use rainstorm_timeline::{Access, Timestamp};
 
 use super::reading::Reader;
+use super::replicas::report_floor;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
 use crate::own_thread::on_new_thread;
-use crate::subscription::{Leader, Position, Subscriber};
+use crate::subscription::{Position, ServingMaster, Subscriber};
 use crate::upgrade;
 
 impl ScriptRun {
@@ -38,8 +39,10 @@ impl ScriptRun {
         let subscriber =
             Subscriber::new(subscription, relation, zone, context, events.clone(), turns);
         let (scripts, reader) = (Arc::clone(&self.scripts), self.session.reader());
-        let work =
-            on_new_thread(async move { Ok(Box::pin(scripts.serve(subscriber, &reader)).await) });
+        let served = self.served_by_replica.clone();
+        let work = on_new_thread(async move {
+            Ok(Box::pin(scripts.serve(subscriber, &reader, served.as_deref())).await)
+        });
         let work = statements.with_timeout(timeout, Box::pin(async { work.await? }));
         let rows_out = AtomicU64::new(0);
         let listing = self.listing(&rows_out);
@@ -48,8 +51,14 @@ impl ScriptRun {
 }
 
 impl Scripts {
-    /// Waits until the view has the session's writes, and then follows it.
-    async fn serve(&self, mut subscriber: Subscriber, reader: &Reader) -> Result<(), Stop> {
+    /// Waits until the view has the session's writes, and then follows it. The client's own master sends the
+    /// relation whose URL is `served_by_replica`.
+    async fn serve(
+        &self,
+        mut subscriber: Subscriber,
+        reader: &Reader,
+        served_by_replica: Option<&str>,
+    ) -> Result<(), Stop> {
         let (timeline, catalog) = (self.runner.timeline().open().await?, &self.planner.catalog);
         let SubscriptionOptions { has_checkpoints, has_snapshot, as_of: wanted, .. } =
             subscriber.subscription.options;
@@ -74,32 +83,21 @@ impl Scripts {
             subscriber.move_to(&served, &timeline)?;
         }
         let (relation, routers) = (Arc::clone(&subscriber.relation), &self.routers);
-        let leader = Leader { timeline: &timeline, catalog, routers };
+        let master = ServingMaster { timeline: &timeline, catalog, routers, taken_over: None };
         if let Some((origin, at)) = subscriber.subscription.options.origin.as_ref().zip(wanted) {
             timeline.check_position(&relation, origin, at).map_err(cannot_resume)?;
         }
         subscriber.origin = timeline.origin(&relation)?;
         timeline.await_switch(&relation).await?;
         if let Some(at) = as_of {
-            let (version, follower) =
-                timeline.follow_after(&relation, at).await.map_err(cannot_resume)?;
-            if version.url() != relation.url() {
-                subscriber.move_to(&version, &timeline).map_err(Stop::requiring_snapshot)?;
-            }
-            let rows = if has_snapshot {
-                Some(timeline.rows_at(&relation, at).await.map_err(cannot_resume)?.0)
-            } else {
-                None
-            };
-            timeline.prepare_subscription(&relation).await;
-            let checkpoint = follower.checkpoint().unwrap_or_default();
-            return subscriber.follow(leader, rows, Position::new(follower, at, checkpoint)).await;
+            return Box::pin(resume(subscriber, master, at)).await;
         }
         timeline.prepare_subscription(&relation).await;
         // The job of a view that release 0.2 has built commits under this lock. The timeline computes
         // the changes of such a commit only if somebody followed the view when it began.
         let locks = timeline.lock(&[(Arc::clone(&relation), Access::Read)]).await?;
         let (snapshot, follower) = timeline.follow(&relation, true).await?;
+        let is_on_timeline = !has_checkpoints || follower.checkpoint().is_some();
         let checkpoint = match follower.checkpoint() {
             None if has_checkpoints => {
                 let files = &subscriber.subscription.files;
@@ -111,8 +109,35 @@ impl Scripts {
         reader.floor.raise(snapshot.changed);
         let at = follower.frontier();
         let position = Position::new(follower, at, checkpoint);
-        subscriber.follow(leader, has_snapshot.then_some(snapshot), position).await
+        if served_by_replica == Some(relation.url()) && is_on_timeline {
+            drop(snapshot);
+            report_floor(&reader.floor, &subscriber.events).await?;
+            return Box::pin(subscriber.stand_by(master, position)).await;
+        }
+        subscriber.follow(master, has_snapshot.then_some(snapshot), position).await
     }
+}
+
+/// Sends a subscriber the changes after a timestamp, and first the rows at it if it wants them.
+async fn resume(
+    mut subscriber: Subscriber,
+    master: ServingMaster<'_>,
+    at: Timestamp,
+) -> Result<(), Stop> {
+    let timeline = master.timeline;
+    let relation = Arc::clone(&subscriber.relation);
+    let (version, follower) = timeline.follow_after(&relation, at).await.map_err(cannot_resume)?;
+    if version.url() != relation.url() {
+        subscriber.move_to(&version, timeline).map_err(Stop::requiring_snapshot)?;
+    }
+    let rows = if subscriber.subscription.options.has_snapshot {
+        Some(timeline.rows_at(&relation, at).await.map_err(cannot_resume)?.0)
+    } else {
+        None
+    };
+    timeline.prepare_subscription(&relation).await;
+    let checkpoint = follower.checkpoint().unwrap_or_default();
+    subscriber.follow(master, rows, Position::new(follower, at, checkpoint)).await
 }
 
 /// Converts an error in reading from a position. The timeline refuses a position as `Invalid`.

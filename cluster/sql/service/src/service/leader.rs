@@ -13,6 +13,7 @@ use tonic::Status;
 
 use super::error::{Result, StatementError};
 use crate::grpc::Current;
+use crate::replica::Replicas;
 use crate::script::Scripts;
 use crate::sql_state;
 use crate::users::Identity;
@@ -29,6 +30,8 @@ pub struct Leaders {
     /// The master of this process, if its sessions may bypass the connection while it leads.
     own: Option<Current>,
     pub(super) files: Option<Arc<dyn ObjectStore>>,
+    /// Serves some reads while another master leads.
+    pub(super) replicas: Option<Replicas>,
 }
 
 /// The master that was the leader when a statement began.
@@ -41,13 +44,19 @@ pub(super) struct Leader {
 
 impl Leaders {
     pub fn new(route: Route, clock: ClockRef) -> Self {
-        Self { route, clock, last: Arc::default(), user: None, own: None, files: None }
+        Self { route, clock, last: Arc::default(), user: None, own: None, files: None, replicas: None }
     }
 
     /// Lets sessions call the master of this process directly, and write to SDFS.
     #[must_use]
     pub fn beside(self, own: Option<Current>, files: Arc<dyn ObjectStore>) -> Self {
         Self { own, files: Some(files), ..self }
+    }
+
+    /// Lets sessions read from the replica of this process.
+    #[must_use]
+    pub fn with_replicas(self, replicas: Option<Replicas>) -> Self {
+        Self { replicas, ..self }
     }
 
     /// Returns the SQL service of this process, if it is the leader.

@@ -20,6 +20,8 @@ mod implicit;
 pub mod leader;
 pub mod login;
 mod repeat;
+mod replicated;
+mod requests;
 pub mod rows;
 pub mod session;
 mod statement_kinds;

@@ -10,6 +10,7 @@ use super::error::{Result, StatementError};
 use super::rows::{Columns, Execution, Reading};
 use super::session::Session;
 use crate::events::Stop;
+use crate::replica::Replicas;
 use crate::script::plans::{Asked, Filling};
 use crate::script::repeat::Answer;
 
@@ -24,6 +25,11 @@ impl Session {
     ) -> Result<Execution> {
         if let Some(answered) = self.repeat(statement, values).await {
             return answered;
+        }
+        if self.leaders.replicas.as_ref().is_some_and(Replicas::is_following)
+            && let Some(answered) = Box::pin(self.query_replica(statement, values)).await
+        {
+            return Ok(answered);
         }
         // A lookup does not pay for copying this large future.
         Box::pin(self.execute_other(reading, statement, values)).await
@@ -46,7 +52,7 @@ impl Session {
             protocol: self.protocol,
         };
         let request = |statement: &StatementText| {
-            Some(self.request_to_run(&statement.bind(values).ok()?.text))
+            Some(self.request_to_plan(&statement.bind(values).ok()?.text))
         };
         let filling = Filling { request: &request, counts: !values.is_empty() };
         // It may wait for a lock, so it is listed and can be terminated.

@@ -17,6 +17,7 @@ use rainstorm_macros::boxed;
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, Progress, Rows, RowsStarted};
+use rainstorm_timeline::Timestamp;
 
 use super::client_state::Reported;
 use super::dropped_rows::dropped_row_notes;
@@ -89,8 +90,8 @@ pub struct Execution {
     messages: Vec<String>,
     /// The timestamp of its write, or 0.
     timestamp: u64,
-    /// Where its session keeps what it reports at its end.
-    pub(super) reported: Option<Arc<Mutex<Reported>>>,
+    /// Where its session keeps what it reports at its end, and the number of its request.
+    pub(super) reported: Option<(Arc<Mutex<Reported>>, u64)>,
 }
 
 /// The events of a statement. The lock only makes a stream of this process `Sync`.
@@ -242,18 +243,30 @@ impl Execution {
             Some(Event::RowsFinished(_)) => self.finish_rows().await?,
             Some(Event::Finished(finished)) => {
                 self.timestamp = finished.timestamp;
-                if let Some(reported) = &self.reported {
+                if let Some((reported, _)) = &self.reported {
                     lock(reported).add(finished);
                 }
                 self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
                 self.events = None;
             }
             Some(Event::Message(message)) => self.messages.push(message),
-            Some(Event::Complete(at)) => self.ready.push_back(Output::Complete(at)),
+            Some(Event::Complete(at)) if self.is_subscription() => {
+                self.ready.push_back(Output::Complete(at));
+            }
+            Some(Event::Complete(floor)) => {
+                if let Some((reported, request)) = &self.reported {
+                    lock(reported).note_floor(*request, Timestamp(floor));
+                }
+            }
             Some(Event::JobStarted(started)) => self.progress.job_id = started.job_id,
             Some(Event::Failed(_)) | None => {}
         }
         Ok(())
+    }
+
+    /// Returns whether it is a subscription, which never finishes. Any other statement reports the session's floor.
+    fn is_subscription(&self) -> bool {
+        self.result.as_ref().is_some_and(|result| result.origin.is_some())
     }
 
     fn push(&mut self, rows: &Rows) -> Result<()> {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field};
 use futures::StreamExt as _;
+use futures::stream::BoxStream;
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::sync::lock;
@@ -15,13 +16,12 @@ use rainstorm_macros::boxed;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
-use rainstorm_planner::pg_catalog::POSTGRES_PORT;
-use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
+use rainstorm_planner::prepared::{BoundText, StatementText, Value};
 use rainstorm_planner::settings::Settings;
 use rainstorm_planner::steps::WHOLE_RESULT;
-use rainstorm_planner::transaction::{self, IMPLICIT_VARIABLE, Transaction};
+use rainstorm_planner::transaction::{self, Transaction};
 use rainstorm_planner::users::{Role, STAGED_FILE};
-use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::session::sessions_client::SessionsClient;
 use rainstorm_proto::session::statements_client::StatementsClient;
@@ -30,6 +30,7 @@ use rainstorm_proto::session::{
 };
 use sqlparser::keywords::Keyword;
 use tokio::runtime::Handle;
+use tonic::Status;
 
 use super::client_state::Reported;
 use super::error::{Result, StatementError};
@@ -40,10 +41,8 @@ use super::statement_kinds::{has_keyword, is_control, may_be_unbounded, may_chan
 pub use crate::dialects::DIALECT;
 use crate::planning::JOB_NAME;
 use crate::script::Scripts;
-use crate::session::advisory::LOCKS_VARIABLE;
 use crate::session::clients::Protocol;
-use crate::session::floors::CLIENT_VARIABLE;
-use crate::users::Identity;
+use crate::session::state;
 use crate::{job_names, sql_state};
 
 /// How long a statement waits for a leader.
@@ -63,9 +62,11 @@ pub struct Session {
     pub(super) client: String,
     pub(super) protocol: Protocol,
     /// The copy from which a new leader restores the session.
-    saved: SessionState,
+    pub(super) saved: SessionState,
+    /// That copy as a replica plans with it, once it has been needed. It is `None` if only the leader can.
+    pub(super) replicated: OnceLock<Option<Arc<state::SessionState>>>,
     /// Whether a statement may have changed the session since the copy was made.
-    is_unsaved: bool,
+    pub(super) is_unsaved: bool,
     /// The leader that has the session, if any.
     opened_at: Option<Leader>,
     /// The id of its implicit transaction, and the request that keeps that open.
@@ -84,6 +85,7 @@ impl Session {
             name,
             protocol: Protocol::Http,
             saved: SessionState::default(),
+            replicated: OnceLock::new(),
             is_unsaved: false,
             opened_at: None,
             implicit: None,
@@ -185,7 +187,7 @@ impl Session {
         let leader = self.leader().await?;
         let mut client = statements(&leader);
         let reply =
-            leader.call(client.infer_parameters(self.request_to_run(statement.text()))).await?;
+            leader.call(client.infer_parameters(self.request_to_plan(statement.text()))).await?;
         let schema = schema_of(&reply.into_inner().schema)?;
         let fields = schema.fields().iter();
         let known = fields.filter_map(|it| Some((it.name().parse().ok()?, Field::clone(it))));
@@ -264,12 +266,20 @@ impl Session {
         if reading == Reading::Whole {
             request.variables.insert(WHOLE_RESULT.to_owned(), String::new());
         }
+        let number = lock(&self.reported).last_request();
+        let offer = Box::pin(self.offer_subscription(statement, &mut request)).await;
         let mut execution =
             match self.leaders.local().filter(|_| changes_session && is_control(statement)) {
                 Some(scripts) => start_here(scripts, leader.clone(), request, text),
-                None => start(leader.clone(), request, text).await?,
+                None => {
+                    let mut events = call(&leader, request).await?;
+                    if let Some(offer) = offer {
+                        events = offer.start(events, lock(&self.reported).floor.clone());
+                    }
+                    Execution::new(events.into(), leader.clone(), text)
+                }
             };
-        execution.reported = Some(Arc::clone(&self.reported));
+        execution.reported = Some((Arc::clone(&self.reported), number));
         if changes_session {
             let finished = execution.finish().await;
             let saved = self.save(&leader).await;
@@ -298,6 +308,7 @@ impl Session {
     pub async fn submit_script(&mut self, mut script: ExecuteRequest) -> Result<Execution> {
         let leader = self.leader().await?;
         let ExecuteRequest { base_directory, variables, .. } = self.request("");
+        lock(&self.reported).begin_request();
         // SQL cannot name the variables that have a space. They are the cluster's own.
         script.variables.retain(|name, _| !name.contains(' '));
         script.variables.extend(variables);
@@ -345,41 +356,12 @@ impl Session {
 
     async fn plan(&self, leader: &Leader, text: &BoundText) -> Result<Description> {
         let mut client = statements(leader);
-        let reply = leader.call(client.describe(self.request_to_run(&text.text))).await?;
+        let reply = leader.call(client.describe(self.request_to_plan(&text.text))).await?;
         let mut description = reply.into_inner();
         match description.failed.take() {
             Some(failed) => Err(StatementError::of_statement(failed, text)),
             None => Ok(description),
         }
-    }
-
-    /// Every request must come from here, because one without its user has the rights of an admin.
-    pub(super) fn request(&self, text: &str) -> ExecuteRequest {
-        let user = self.leaders.user.iter().flat_map(Identity::variables);
-        let user = user.chain([(CLIENT_VARIABLE.to_owned(), self.client.clone())]);
-        let is_postgres = self.protocol == Protocol::Postgres;
-        let user = user.chain(is_postgres.then(|| (POSTGRES_PORT.to_owned(), String::new())));
-        let locks = lock(&self.reported)
-            .advisory_locks
-            .clone()
-            .map(|token| (LOCKS_VARIABLE.to_owned(), token));
-        let user = user.chain(self.variables.clone()).chain(locks);
-        let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
-        ExecuteRequest {
-            text: text.to_owned(),
-            session: self.name.clone(),
-            base_directory: directory.display().to_string(),
-            variables: literal_variables(text).into_iter().chain(user).collect(),
-            ..ExecuteRequest::default()
-        }
-    }
-
-    /// Returns a request that is part of the implicit transaction, if there is one.
-    pub(super) fn request_to_run(&self, text: &str) -> ExecuteRequest {
-        let mut request = self.request(text);
-        let implicit = self.implicit_id().map(|id| (IMPLICIT_VARIABLE.to_owned(), id.to_owned()));
-        request.variables.extend(implicit);
-        request
     }
 
     /// Waits for a leader and makes sure that it has the session. Only this call is retried, so no
@@ -435,6 +417,7 @@ impl Session {
     }
 
     async fn save(&mut self, leader: &Leader) -> Result<()> {
+        self.replicated = OnceLock::new();
         if let Some(state) =
             self.leaders.local().and_then(|scripts| scripts.planner.sessions.get(&self.name))
         {
@@ -466,10 +449,17 @@ pub(super) async fn start(
     request: ExecuteRequest,
     text: BoundText,
 ) -> Result<Execution> {
+    Ok(Execution::new(call(&leader, request).await?.into(), leader, text))
+}
+
+/// Sends a request to the leader, and returns its events.
+async fn call(
+    leader: &Leader,
+    request: ExecuteRequest,
+) -> Result<BoxStream<'static, Result<ExecuteEvent, Status>>> {
     let mut client =
         ClientClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let stream = leader.call(client.execute(request)).await?.into_inner();
-    Ok(Execution::new(stream.boxed().into(), leader, text))
+    Ok(leader.call(client.execute(request)).await?.into_inner().boxed())
 }
 
 /// Like [`start`], without a call, for a short statement while this process leads.

@@ -135,9 +135,17 @@ impl SharedCatalog {
         if let Some(snapshot) = lock(&self.cached).clone() {
             return Ok(snapshot);
         }
-        let snapshot = Arc::new(self.read().await.map_err(unreadable)?);
+        let snapshot = Arc::new(self.read(None).await.map_err(unreadable)?);
         *lock(&self.cached) = Some(Arc::clone(&snapshot));
         Ok(snapshot)
+    }
+
+    /// Reads the catalog again on a replica. `last` is its last change on the leader's timeline.
+    pub(crate) async fn reload(&self, last: Option<&CatalogHead>) -> Result<()> {
+        let snapshot = Arc::new(self.read(last).await?);
+        *lock(&self.cached) = Some(snapshot);
+        self.changes.send_replace(());
+        Ok(())
     }
 
     /// Returns a receiver that is notified after each later commit, also if its outcome is unknown.
@@ -306,10 +314,10 @@ impl SharedCatalog {
         }
     }
 
-    async fn read(&self) -> Result<Snapshot> {
+    async fn read(&self, last: Option<&CatalogHead>) -> Result<Snapshot> {
         // The leader may replace a page while another process reads the catalog.
-        match self.read_once().await {
-            Err(error) if error.kind() == ErrorKind::Invalid => self.read_once().await,
+        match self.read_once(last).await {
+            Err(error) if error.kind() == ErrorKind::Invalid => self.read_once(last).await,
             read => read,
         }
     }
@@ -326,7 +334,7 @@ impl SharedCatalog {
         }
     }
 
-    async fn read_once(&self) -> Result<Snapshot> {
+    async fn read_once(&self, last: Option<&CatalogHead>) -> Result<Snapshot> {
         let failed = |error| Error::storage("read from SDFS", error);
         let dropped = Dropped::read(&*self.store).await?;
         let found = match self.store.get(&Path::from(PATH)).await {
@@ -339,7 +347,9 @@ impl SharedCatalog {
             UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
         let mut text = text.map_err(|error| Error::Invalid(error.to_string()))?;
-        if StoredCatalog::is_typed_head(&text)
+        if let Some(head) = last.filter(|head| head.replaces == version.e_tag) {
+            text = head.text.to_string();
+        } else if StoredCatalog::is_typed_head(&text)
             && let Some(head) =
                 self.last_change().await?.filter(|head| head.replaces == version.e_tag)
         {

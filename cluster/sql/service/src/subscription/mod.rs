@@ -16,11 +16,13 @@ mod turns;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::view_errors;
 use rainstorm_relation::{Part, Snapshot, net_of_replacement};
 use rainstorm_timeline::{Definition, Follower, Timeline, Timestamp};
+use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::output::Subscriber;
 use self::router::Route;
@@ -36,6 +38,8 @@ use crate::session::catalog::SharedCatalog;
 const BACKLOG_BYTES_MAX: u64 = 1 << 30;
 /// How often a subscriber without changes is told of the relation's progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the leader lets go of the changes that a replica sends in its place.
+const STAND_BY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a subscriber waits for the first tick of the build that has replaced its view.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -54,12 +58,14 @@ impl Position {
     }
 }
 
-/// The parts of the leader that a subscription uses.
+/// The parts of the leader or a replica that a subscription uses.
 #[derive(Clone, Copy)]
-pub(crate) struct Leader<'a> {
+pub(crate) struct ServingMaster<'a> {
     pub(crate) timeline: &'a Arc<Timeline>,
     pub(crate) catalog: &'a SharedCatalog,
     pub(crate) routers: &'a Routers,
+    /// Present on a replica. It is cancelled when the leader continues with the relation's successor.
+    pub(crate) taken_over: Option<&'a CancellationToken>,
 }
 
 impl Subscriber {
@@ -68,37 +74,81 @@ impl Subscriber {
         !self.subscription.options.has_checkpoints || self.subscription.options.as_of.is_some()
     }
 
-    /// Sends any snapshot, and then changes, until it fails or is dropped.
+    /// Sends any snapshot, and then changes, until it fails or is dropped, or the leader takes over.
     pub(crate) async fn follow(
         &mut self,
-        leader: Leader<'_>,
+        master: ServingMaster<'_>,
         snapshot: Option<Snapshot>,
-        mut position: Position,
+        position: Position,
     ) -> Result<(), Stop> {
-        let mut catalog_changes = leader.catalog.changes();
-        // The catalog lacks the tables of a session or a script.
-        let is_listed = self.subscription.view.is_materialized_view()
-            || leader.timeline.is_replaced(self.relation.url())
-            || self.listed(&leader.catalog.snapshot().await?.catalog).is_some();
-        let successor =
-            async |it: &Self| if is_listed { it.successor(leader).await } else { Ok(None) };
-        // The snapshot of a build that has just been removed is empty.
-        successor(self).await?;
-        let mut route = self.route(leader, &position).await?;
+        let is_listed = self.is_listed(master).await?;
+        if is_listed {
+            // The snapshot of a build that has just been removed is empty.
+            self.successor(master).await?;
+        }
+        let route = self.route(master, &position).await?;
         self.announce().await?;
         if let Some(snapshot) = snapshot {
-            self.send_snapshot(leader.timeline, self.time(&position, position.complete), snapshot)
+            self.send_snapshot(master.timeline, self.time(&position, position.complete), snapshot)
                 .await?;
         }
-        self.progress(leader, position.complete).await?;
+        self.progress(master, position.complete).await?;
+        self.send_all_changes(master, position, route, is_listed).await
+    }
+
+    /// Keeps the relation ticking while a replica sends its changes. Continues itself once it has been replaced.
+    pub(crate) async fn stand_by(
+        &mut self,
+        master: ServingMaster<'_>,
+        mut position: Position,
+    ) -> Result<(), Stop> {
+        let mut catalog_changes = master.catalog.changes();
+        position.follower.mark_subscriber();
+        let successor = loop {
+            let successor = self.successor(master).await?;
+            let changes = position.follower.take(Timestamp::MAX).map_err(|_| self.dropped())?;
+            drop(changes.ok_or_else(|| self.lagged())?);
+            if let Some(successor) = successor {
+                break successor;
+            }
+            tokio::select! {
+                _ = catalog_changes.changed() => {}
+                () = self.context.clock.sleep(STAND_BY_INTERVAL) => {}
+            }
+        };
+        position.complete = position.complete.max(position.follower.frontier());
+        position.checkpoint = position.checkpoint.max(position.follower.checkpoint().unwrap_or(0));
+        let route = Box::pin(self.cross_over(master, &successor, &mut position)).await?;
+        self.send_all_changes(master, position, route, true).await
+    }
+
+    /// Returns whether the catalog has its relation, or has had it. It lacks the tables of a session or a script.
+    async fn is_listed(&self, master: ServingMaster<'_>) -> Result<bool, Stop> {
+        Ok(self.subscription.view.is_materialized_view()
+            || master.timeline.is_replaced(self.relation.url())
+            || self.listed(&master.catalog.snapshot().await?.catalog).is_some())
+    }
+
+    async fn send_all_changes(
+        &mut self,
+        master: ServingMaster<'_>,
+        mut position: Position,
+        mut route: Option<Route>,
+        is_listed: bool,
+    ) -> Result<(), Stop> {
+        let mut catalog_changes = master.catalog.changes();
         let clock = Arc::clone(&self.context.clock);
         let mut progress_due = clock.instant() + PROGRESS_INTERVAL;
         loop {
+            if master.taken_over.is_some_and(CancellationToken::is_cancelled) {
+                master.timeline.confirmed_now().await?;
+                return self.send_new(&mut position, route.as_ref()).await;
+            }
             // A relation that has been replaced gets no more changes.
-            let successor = successor(self).await?;
+            let successor = if is_listed { self.successor(master).await? } else { None };
             self.send_new(&mut position, route.as_ref()).await?;
             if let Some(successor) = successor {
-                route = Box::pin(self.cross_over(leader, &successor, &mut position)).await?;
+                route = Box::pin(self.cross_over(master, &successor, &mut position)).await?;
                 continue;
             }
             let Position { follower, complete, .. } = &mut position;
@@ -106,7 +156,7 @@ impl Subscriber {
                 progress_due = clock.instant() + PROGRESS_INTERVAL;
                 if follower.frontier() > *complete {
                     *complete = follower.frontier();
-                    self.progress(leader, *complete).await?;
+                    self.progress(master, *complete).await?;
                 }
             }
             let route = route.as_ref().filter(|route| route.covers(follower.frontier()));
@@ -115,7 +165,8 @@ impl Subscriber {
                     Error::Invalid(_) => self.dropped(),
                     error => error.into(),
                 })?,
-                Some(()) = futures::future::OptionFuture::from(route.map(Route::woken)) => {}
+                Some(()) = OptionFuture::from(route.map(Route::woken)) => {}
+                Some(()) = OptionFuture::from(master.taken_over.map(CancellationToken::cancelled)) => {}
                 () = clock.sleep_until(progress_due) => {}
                 _ = catalog_changes.changed() => {}
             }
@@ -123,19 +174,19 @@ impl Subscriber {
     }
 
     /// Tells the client of a timestamp that may have no record. It can resume from there at a later leader.
-    async fn progress(&self, leader: Leader<'_>, at: Timestamp) -> Result<(), Stop> {
-        leader.timeline.confirm(at).await?;
+    async fn progress(&self, master: ServingMaster<'_>, at: Timestamp) -> Result<(), Stop> {
+        master.timeline.confirm(at).await?;
         self.complete(at).await
     }
 
     /// Prepares a new follower, and returns its route if it has a filter by key.
-    async fn route(&self, leader: Leader<'_>, position: &Position) -> Result<Option<Route>, Stop> {
+    async fn route(&self, master: ServingMaster<'_>, position: &Position) -> Result<Option<Route>, Stop> {
         position.follower.mark_subscriber();
         if self.is_exact() {
             position.follower.keep_apart();
         }
         let filter = self.subscription.options.filter.as_ref();
-        Ok(leader.routers.route(leader.timeline, &self.relation, filter, &self.context).await?)
+        Ok(master.routers.route(master.timeline, &self.relation, filter, &self.context).await?)
     }
 
     /// Returns the value of the second column for the changes at a timestamp.
@@ -186,8 +237,8 @@ impl Subscriber {
     }
 
     /// Returns the relation that has replaced the followed one, if any. Fails if that has been dropped.
-    async fn successor(&self, leader: Leader<'_>) -> Result<Option<Arc<Definition>>, Stop> {
-        let (url, snapshot) = (self.relation.url(), leader.catalog.snapshot().await?);
+    async fn successor(&self, master: ServingMaster<'_>) -> Result<Option<Arc<Definition>>, Stop> {
+        let (url, snapshot) = (self.relation.url(), master.catalog.snapshot().await?);
         if let Some(table) = self.listed(&snapshot.catalog) {
             let is_same = std::ptr::eq(table, &raw const *self.subscription.view);
             return if is_same {
@@ -196,11 +247,15 @@ impl Subscriber {
                 self.check_columns(&table.physical_schema()).map(|()| None)
             };
         }
+        if master.taken_over.is_some() {
+            // The leader continues or ends the subscription.
+            return Ok(None);
+        }
         let tables = self.candidates(&snapshot.catalog);
         let successors: Vec<_> =
             tables.filter(|it| it.predecessor().is_some_and(|it| it == url)).collect();
         for successor in successors {
-            leader
+            master
                 .timeline
                 .succeed(url, successor.options.get("path").map_or("", String::as_str))
                 .await?;
@@ -217,11 +272,11 @@ impl Subscriber {
     /// follows that from then on. The subscription keeps its columns.
     async fn cross_over(
         &mut self,
-        leader: Leader<'_>,
+        master: ServingMaster<'_>,
         successor: &Arc<Definition>,
         position: &mut Position,
     ) -> Result<Option<Route>, Stop> {
-        let timeline = leader.timeline;
+        let timeline = master.timeline;
         let before = timeline.latest(self.relation.url())?;
         timeline.await_switch(successor).await?;
         let switch = self.switch_in_history(timeline, successor).await?;
@@ -241,12 +296,12 @@ impl Subscriber {
         let keyed =
             std::mem::replace(&mut self.shape, Shape::new(&self.subscription, &version, false));
         *position = Position::new(follower, at, position.checkpoint + 1);
-        let route = self.route(leader, position).await?;
+        let route = self.route(master, position).await?;
         let changes =
             net_of_replacement(Vec::new(), [before, after], &self.shape.read, &self.context);
         self.send_net(self.time(position, at), changes).await?;
         self.shape = keyed;
-        self.progress(leader, at).await.map(|()| route)
+        self.progress(master, at).await.map(|()| route)
     }
 
     /// Returns the timestamp of the next switch, the rows then, and the follower of the later changes, if the

@@ -91,6 +91,7 @@ pub(crate) struct Users {
     pub(crate) log: AccessLog,
     /// `None` if the stored version is unknown.
     cached: watch::Sender<Option<Arc<File>>>,
+    changes: watch::Sender<()>,
     /// Held while the object is read or written.
     io: Mutex<()>,
 }
@@ -98,7 +99,7 @@ pub(crate) struct Users {
 impl Users {
     pub(crate) fn new(store: Arc<dyn ObjectStore>, clock: ClockRef) -> Self {
         let log = AccessLog::new(Arc::clone(&clock));
-        Self { store, clock, log, cached: watch::Sender::new(None), io: Mutex::default() }
+        Self { store, clock, log, cached: watch::Sender::new(None), changes: watch::Sender::default(), io: Mutex::default() }
     }
 
     /// Returns the user who has a token, or what is needed to check the password of a client.
@@ -190,10 +191,16 @@ impl Users {
         self.cached.borrow().as_ref().map(|file| file.for_planner()).unwrap_or_default()
     }
 
-    /// Returns a future that completes after the next change.
-    pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
-        let mut changes = self.cached.subscribe();
-        async move { drop(changes.changed().await) }
+    /// Returns a receiver that is notified at each later change.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Reads the users again on a replica.
+    pub(crate) async fn reload(&self) -> Result<()> {
+        self.read().await?;
+        self.changes.send_replace(());
+        Ok(())
     }
 
     pub(super) async fn accounts(&self) -> Result<Accounts> {
@@ -224,6 +231,7 @@ impl Users {
         let mode = file.stored.take().map_or(PutMode::Create, PutMode::Update);
         // A write that fails or is abandoned may have taken effect.
         self.cached.send_replace(None);
+        self.changes.send_replace(());
         let path = Path::from(PATH);
         let put = self.store.put_opts(&path, body.into(), mode.into());
         // Access can be revoked on a full disk.
@@ -233,10 +241,12 @@ impl Users {
         } else {
             put.await
         };
-        file.stored =
-            Some(written.map_err(|error| Error::storage("store the users", error))?.into());
-        self.cached.send_replace(Some(Arc::new(file)));
-        Ok(result)
+        let stored = written.map(|version| {
+            file.stored = Some(version.into());
+            self.cached.send_replace(Some(Arc::new(file)));
+        });
+        self.changes.send_replace(());
+        stored.map(|()| result).map_err(|error| Error::storage("store the users", error))
     }
 
     async fn current(&self) -> Result<Arc<File>> {
@@ -254,6 +264,10 @@ impl Users {
         if let Some(file) = cached {
             return Ok(file);
         }
+        self.read().await
+    }
+
+    async fn read(&self) -> Result<Arc<File>> {
         let failed = |error| Error::storage("read the users", error);
         let file = Arc::new(match self.store.get(&Path::from(PATH)).await {
             Err(object_store::Error::NotFound { .. }) => File::default(),

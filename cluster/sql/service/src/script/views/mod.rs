@@ -94,7 +94,7 @@ impl Pipelines {
         let mut changes = self.planner.catalog.changes();
         let mut is_first = true;
         loop {
-            let changed_users = self.planner.users.changed();
+            let mut users = self.planner.users.changes();
             if self.wake_forbidden().await.is_err() {
                 // Statements and reconcilers report the error.
                 self.node.clock.sleep(ERROR_PAUSE).await;
@@ -106,7 +106,7 @@ impl Pipelines {
             tokio::select! {
                 // The sender lives in `self`.
                 _ = changes.changed() => {}
-                () = changed_users => {}
+                _ = users.changed() => {}
             }
         }
     }
