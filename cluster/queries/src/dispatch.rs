@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use bytes::Bytes;
 use datafusion::execution::TaskContext;
 use futures::future::{BoxFuture, join_all, select_all, try_join_all};
 use futures::{FutureExt as _, TryStreamExt as _};
@@ -14,12 +15,10 @@ use rainstorm_core::graph::BatchQuery;
 use rainstorm_jobs::codec::reports::decode_note;
 use rainstorm_macros::boxed;
 use rainstorm_net::dial::Caller;
-use rainstorm_proto::current::queries::{FindingsRequest, JoinRequest, RunRequest};
+use rainstorm_proto::current::queries::{
+    DelegateRequest, FindingsRequest, JoinRequest, RunRequest,
+};
 use rainstorm_proto::worker::Peer;
-use rainstorm_base::threads::spawn_blocking;
-use rainstorm_proto::current::queries::MaintainRequest;
-use rainstorm_relation::MaintenanceTask;
-use tokio::runtime::Handle;
 
 use crate::connections::{Connections, Remote};
 use crate::error::QueryError;
@@ -65,22 +64,24 @@ impl Dispatcher {
         sizing::size_of(query, connectors, worker_rows, &self.functions).await
     }
 
-    /// Runs a maintenance task on a worker.
+    /// Runs an encoded task on a worker, and returns its encoded output.
     ///
     /// # Errors
     /// If the task fails, or the worker is lost. The task may still have committed.
     #[boxed]
-    pub async fn maintain(&self, task: &MaintenanceTask, worker: &QueryWorker) -> Result<(), String> {
+    pub async fn delegate(
+        &self,
+        name: &str,
+        task: Vec<u8>,
+        worker: &QueryWorker,
+    ) -> Result<Bytes, String> {
         let peer = Peer { worker_id: worker.name.clone(), address: worker.address.clone() };
-        let mut client = self.connections.to(&[peer]).map_err(|error| error.to_string())?.remove(0).client;
-        let task = task.clone();
-        let encoded = spawn_blocking(&Handle::current(), move || serde_json::to_vec(&task)).await;
-        let task = encoded.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-        let call = async {
-            client.maintain(MaintainRequest { task: task.into() }).await?.into_inner().message().await
-        };
+        let mut client =
+            self.connections.to(&[peer]).map_err(|error| error.to_string())?.remove(0).client;
+        let request = DelegateRequest { name: name.to_owned(), task: task.into() };
+        let call = async { client.delegate(request).await?.into_inner().message().await };
         let reply = call.await.map_err(|status| status.message().to_owned())?;
-        reply.map(drop).ok_or_else(|| "the worker has not replied".to_owned())
+        reply.map(|reply| reply.output).ok_or_else(|| "the worker has not replied".to_owned())
     }
 
     /// Starts a query on some workers. If it is `analyzed`, its result is one row with its measurements.

@@ -12,21 +12,22 @@
 //! - `codec`, `rows`: plans and rows on the wire
 //! - `connections`, `error`: the connections to workers, and the failures that cross them
 //!
-//! The same service runs the leader's flushes, compactions and index builds, in `maintenance`.
+//! The same service runs the leader's tasks, such as flushes, in `delegated`.
 
 #![doc(hidden)]
 
 mod codec;
 mod connections;
+mod delegated;
 mod dispatch;
 mod error;
-mod maintenance;
 mod participant;
 mod rows;
 mod service;
 mod sizing;
 mod stages;
 
+pub use self::delegated::TaskRunner;
 pub use self::dispatch::{Attempt, Dispatcher, QueryWorker};
 pub use self::error::QueryError;
 pub use self::service::QueryService;

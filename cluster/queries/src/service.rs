@@ -20,8 +20,8 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::current::queries::queries_server::{Queries, QueriesServer};
 use rainstorm_proto::current::queries::{
-    FindingsReply, FindingsRequest, JoinReply, JoinRequest, MaintainReply, MaintainRequest, ReadRequest, RunRequest, SetTaskReply,
-    SetTaskRequest,
+    DelegateReply, DelegateRequest, FindingsReply, FindingsRequest, JoinReply, JoinRequest,
+    ReadRequest, RunRequest, SetTaskReply, SetTaskRequest,
 };
 use rainstorm_relation::{RowSource, Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::QueryPart;
@@ -30,8 +30,9 @@ use tonic::{Request, Response, Status};
 
 use crate::codec::Codec;
 use crate::connections::Connections;
+use crate::delegated::{self, TaskRunner};
 use crate::participant::Participant;
-use crate::{maintenance, rows, stages};
+use crate::{rows, stages};
 
 type Reply<T> = Result<Response<T>, Status>;
 /// The queries that a worker has joined, by their ids. The leader's limit of queries bounds their number.
@@ -62,6 +63,7 @@ pub struct QueryService {
     connections: Connections,
     slots: usize,
     joined: Joined,
+    runner: TaskRunner,
     /// Limits the maintenance tasks that run at once.
     tasks: Arc<Semaphore>,
 }
@@ -74,6 +76,7 @@ impl QueryService {
         functions: Arc<TaskContext>,
         caller: Caller,
         slots: usize,
+        runner: TaskRunner,
     ) -> QueriesServer<Self> {
         let codec = Codec { functions };
         let connections = Connections::new(caller);
@@ -83,6 +86,7 @@ impl QueryService {
             connections,
             slots,
             joined: Joined::default(),
+            runner,
             // A flush need not wait for the compactions that fill the slots.
             tasks: Arc::new(Semaphore::new(slots + 1)),
         })
@@ -136,10 +140,15 @@ impl Queries for QueryService {
     type JoinStream = BoxStream<'static, Result<JoinReply, Status>>;
     type RunStream = rows::Events;
     type ReadStream = rows::Events;
-    type MaintainStream = BoxStream<'static, Result<MaintainReply, Status>>;
+    type DelegateStream = BoxStream<'static, Result<DelegateReply, Status>>;
 
-    async fn maintain(&self, request: Request<MaintainRequest>) -> Reply<Self::MaintainStream> {
-        let run = maintenance::run(request.into_inner(), self.connectors.clone(), Arc::clone(&self.tasks));
+    async fn delegate(&self, request: Request<DelegateRequest>) -> Reply<Self::DelegateStream> {
+        let run = delegated::run(
+            request.into_inner(),
+            self.runner,
+            self.connectors.clone(),
+            Arc::clone(&self.tasks),
+        );
         Ok(Response::new(stream::once(run).boxed()))
     }
 

@@ -88,7 +88,11 @@ impl Timeline {
             lag
         });
         if let Some(flushes) = lag.ok().filter(|lag| *lag > LAG_FLUSHES) {
-            tracing::warn!(url = handle.url, flushes, "compaction lags, so writers are slowed down");
+            tracing::warn!(
+                url = handle.url,
+                flushes,
+                "compaction lags, so writers are slowed down"
+            );
         }
     }
 

@@ -1,7 +1,11 @@
 //! Runs a flush or a compaction on a worker if it is large, and otherwise on the leader.
 
+use std::sync::Arc;
+
 use rainstorm_core::Result;
-use rainstorm_relation::{MaintenanceTask, Part, Snapshot, WorkerLink};
+use rainstorm_relation::{
+    MaintenanceTask, Part, Snapshot, TaskWorkers, WorkerLink, WorkerTask as _,
+};
 use rainstorm_sdfs::is_using_reserve;
 
 use crate::timeline::{Timeline, local_tasks, on_thread};
@@ -12,9 +16,14 @@ const WORKER_BYTES: u64 = 256 << 10;
 const TASKS_MAX: usize = 32;
 
 impl Timeline {
+    /// Returns the workers that take the leader's tasks, if there are any.
+    pub fn workers(&self) -> Option<&Arc<dyn TaskWorkers>> {
+        WorkerLink::workers(&self.context)
+    }
+
     /// Returns how many relations are flushed at once, and how many are compacted.
     pub(crate) fn concurrent_tasks(&self) -> usize {
-        let workers = WorkerLink::workers(&self.context).map_or(0, |workers| workers.count());
+        let workers = self.workers().map_or(0, |workers| workers.count());
         workers.max(local_tasks() / 2).min(TASKS_MAX)
     }
 
@@ -33,8 +42,8 @@ impl Timeline {
         if bytes < WORKER_BYTES || is_using_reserve() {
             return self.run_here(task).await;
         }
-        if let Some(workers) = WorkerLink::workers(&self.context)
-            && workers.run(&task).await
+        if let Some(workers) = self.workers()
+            && workers.run(task.clone()).await.is_some()
         {
             return Ok(());
         }
@@ -46,6 +55,6 @@ impl Timeline {
 
     pub(crate) async fn run_here(&self, task: MaintenanceTask) -> Result<()> {
         let context = self.context.clone();
-        on_thread(async move { task.run(&context).await }).await
+        on_thread(task.run(context)).await
     }
 }

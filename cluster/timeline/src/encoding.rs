@@ -80,7 +80,8 @@ impl Update {
     /// Returns whether it has so few rows that any thread may encode it.
     pub fn is_small(&self) -> bool {
         let changes = self.relations.values().flatten().flat_map(|update| &update.changes);
-        let inline = changes.flat_map(|change| &change.parts).filter(|part| matches!(part, Part::Rows(_)));
+        let inline =
+            changes.flat_map(|change| &change.parts).filter(|part| matches!(part, Part::Rows(_)));
         inline.map(Part::bytes).sum::<u64>() <= SMALL_BYTES
     }
 

@@ -6,7 +6,7 @@ use object_store::ObjectStore;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_macros::boxed;
-use rainstorm_relation::{MaintenanceWorkers, WorkerLink};
+use rainstorm_relation::{TaskWorkers, WorkerLink};
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
@@ -51,7 +51,7 @@ impl Opener {
     }
 
     /// Gives large flushes, compactions and index builds to workers from now on.
-    pub fn use_workers(&self, workers: Arc<dyn MaintenanceWorkers>) {
+    pub fn use_workers(&self, workers: Arc<dyn TaskWorkers>) {
         self.workers.0.get_or_init(|| workers);
     }
 

@@ -70,7 +70,9 @@ impl ReplicaTimeline {
     /// Returns the numbers of the leases that have ended since the last call.
     pub fn take_released(&self) -> Vec<u64> {
         let held = &mut lock(&self.leases).held;
-        held.extract_if(.., |_, lease| lease.strong_count() == 0).map(|(number, _)| number).collect()
+        held.extract_if(.., |_, lease| lease.strong_count() == 0)
+            .map(|(number, _)| number)
+            .collect()
     }
 
     /// Returns whether it has a relation that has not been replaced.
@@ -80,9 +82,9 @@ impl ReplicaTimeline {
 
     /// Returns whether a subscriber follows a relation.
     pub fn has_subscriber(&self, url: &str) -> bool {
-        let is_followed = self.timeline.with(url, |relation| {
-            relation.followers.values().any(|follower| follower.is_eager)
-        });
+        let is_followed = self
+            .timeline
+            .with(url, |relation| relation.followers.values().any(|follower| follower.is_eager));
         is_followed.unwrap_or(false)
     }
 

@@ -6,7 +6,7 @@
 //! - `stored`: a relation's files, and how changes get into them
 //! - `snapshot`, `scan`: the rows at one timestamp, and how they are read
 //! - `index`: reads those rows in the order of a key or an index
-//! - `maintenance`: the flushes, compactions and index builds that workers run
+//! - `workers`: runs tasks of the leader on workers; `maintenance`: flushes, compactions and index builds
 //! - `replaced`: the difference between two relations
 //! - `client`: what workers ask the leader
 //! - `following`, `updates`: read the leader's replies
@@ -35,6 +35,7 @@ mod tests;
 mod ticked;
 mod updates;
 mod versions;
+mod workers;
 mod writer;
 
 pub use rainstorm_table::leases::FileLeases;
@@ -43,7 +44,7 @@ pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
 pub use self::cursor::cursor_of;
 pub use self::indexed::SharedIndexes;
-pub use self::maintenance::{MaintenanceTask, MaintenanceWorkers, WorkerLink};
+pub use self::maintenance::MaintenanceTask;
 pub use self::part::{ChangeFile, Part};
 pub use self::replaced::net_of_replacement;
 pub use self::rows::Limits;
@@ -54,6 +55,7 @@ pub use self::stored::{Difference, Files, StoredTable};
 #[doc(hidden)]
 pub use self::ticked::reshared;
 pub use self::ticked::{check_shares, into_shares, split_on_timeline};
+pub use self::workers::{TaskWorkers, WorkerLink, WorkerTask, run_encoded};
 pub use self::writer::PartWriter;
 
 #[doc(hidden)]

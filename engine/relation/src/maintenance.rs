@@ -3,18 +3,16 @@
 //! Each task commits conditionally, or writes only what follows from a file. So it may be repeated, also while
 //! a worker that was thought lost still runs it.
 
-use std::fmt::Debug;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
-use rainstorm_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use crate::index::Indexes;
-use crate::{Snapshot, StoredTable};
+use crate::{Snapshot, StoredTable, WorkerTask};
 
 /// Work on the files of one relation.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -28,40 +26,22 @@ pub enum MaintenanceTask {
     Index(Snapshot, Vec<usize>),
 }
 
-impl MaintenanceTask {
-    /// Does the work in this process.
-    ///
-    /// # Errors
-    /// `Storage`, `ProcessMemory`. A commit may have been made.
-    #[boxed]
-    pub async fn run(&self, context: &ConnectorContext) -> Result<()> {
-        match self {
-            Self::Flush(snapshot) => {
-                StoredTable::new(&snapshot.relation, context).store(snapshot).await
+impl WorkerTask for MaintenanceTask {
+    const NAME: &'static str = "maintenance";
+    type Output = ();
+
+    /// A commit may have been made even if it fails.
+    fn run(self, context: ConnectorContext) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            match self {
+                Self::Flush(snapshot) => {
+                    StoredTable::new(&snapshot.relation, &context).store(&snapshot).await
+                }
+                Self::Compact(relation) => StoredTable::new(&relation, &context).compact().await,
+                Self::Index(snapshot, columns) => {
+                    Indexes::new(&context).build(&snapshot, &columns).await
+                }
             }
-            Self::Compact(relation) => StoredTable::new(relation, context).compact().await,
-            Self::Index(snapshot, columns) => Indexes::new(context).build(snapshot, columns).await,
-        }
-    }
-}
-
-/// The workers of a leader.
-#[async_trait]
-pub trait MaintenanceWorkers: Debug + Send + Sync {
-    /// Returns how many there are.
-    fn count(&self) -> usize;
-
-    /// Has one of them run a task. Returns `false` if there is none, or the task has not succeeded there.
-    async fn run(&self, task: &MaintenanceTask) -> bool;
-}
-
-/// The extension of a leader's storage that leads to its workers.
-#[derive(Debug, Clone, Default)]
-pub struct WorkerLink(pub Arc<OnceLock<Arc<dyn MaintenanceWorkers>>>);
-
-impl WorkerLink {
-    /// Returns the workers that may take the maintenance of this process, if there are any.
-    pub fn workers(context: &ConnectorContext) -> Option<&Arc<dyn MaintenanceWorkers>> {
-        context.storage.extension::<Self>()?.0.get().filter(|workers| workers.count() > 0)
+        })
     }
 }

@@ -127,9 +127,11 @@ impl Node {
         let http = http.map(|listener| {
             HttpServer::start_with_replicas(listener, config, allowed_origins, replicas.clone())
         });
-        let leaders = Leaders::new(leader, Arc::clone(&clock)).beside(own, files).with_replicas(replicas);
-        let postgres = postgres
-            .map(|listener| PostgresServer::start_for(leaders, dialect, listener, local, tls, clock));
+        let leaders =
+            Leaders::new(leader, Arc::clone(&clock)).beside(own, files).with_replicas(replicas);
+        let postgres = postgres.map(|listener| {
+            PostgresServer::start_for(leaders, dialect, listener, local, tls, clock)
+        });
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
             Ok((postgres, http)) => node.public = PublicServers { postgres, http, console_url },
             Err(error) => {

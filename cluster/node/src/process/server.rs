@@ -18,8 +18,8 @@ use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql_service::{
-    alignment_service, client_service, current_worker_service, ingest_service, session_service,
-    replica_service, statement_service, timeline_service, user_service,
+    alignment_service, client_service, current_worker_service, ingest_service, replica_service,
+    session_service, statement_service, timeline_service, user_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};

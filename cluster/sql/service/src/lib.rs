@@ -5,6 +5,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `backup`: what a backup lacks, and the jobs that a restored cluster does not start
+//! - `worker_tasks`: runs the tasks of a leader on a worker
 //! - `service`: sessions that return final answers, by calling the leader
 //! - `replica`: serves small queries and subscriptions on a master that does not lead
 //! - `grpc`: the services for clients and workers
@@ -73,6 +74,7 @@ mod upgrade;
 #[doc(hidden)]
 pub mod users;
 mod view_estimate;
+mod worker_tasks;
 
 #[doc(hidden)]
 pub use rainstorm_relation::SharedIndexes;
@@ -82,8 +84,8 @@ pub use self::answer::consolidate::Consolidator;
 pub use self::compat::Fold;
 pub use self::grpc::{
     Current, alignment_service, client_service, current_worker_service, ingest_service,
-    replica_service, session_service, statement_service, timeline_link, timeline_service, user_service,
-    worker_service,
+    replica_service, session_service, statement_service, timeline_link, timeline_service,
+    user_service, worker_service,
 };
 pub use self::inference::FileInference;
 #[doc(hidden)]
@@ -102,5 +104,7 @@ pub use self::script::views::status::ViewStatus;
 pub use self::script::{admission::submission_refusal, detach::WAIT, results::NOTE};
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;
+#[doc(hidden)]
+pub use self::worker_tasks::run_worker_task;
 #[doc(hidden)]
 pub use rainstorm_pipelines::status::{Verdict, Verification};

@@ -24,7 +24,9 @@ impl Timeline {
         probe: Probe<'_>,
         values: &[ArrayRef],
     ) -> Result<Option<(Found, Timestamp)>> {
-        let Some((rows, floor)) = self.cached_at_once(floor, probe, values) else { return Ok(None) };
+        let Some((rows, floor)) = self.cached_at_once(floor, probe, values) else {
+            return Ok(None);
+        };
         Ok(Found::in_store(rows, probe, values)?.map(|found| (found, floor)))
     }
 
@@ -35,7 +37,10 @@ impl Timeline {
         values: &[ArrayRef],
     ) -> Option<(PinnedRows, Timestamp)> {
         let entry = Arc::clone(lock(&self.keyed.entries).get(relation.url())?);
-        if self.stopped.is_cancelled() || !covers(&entry.relation, relation) || !entry.keeps(Some(index), Some(values)) {
+        if self.stopped.is_cancelled()
+            || !covers(&entry.relation, relation)
+            || !entry.keeps(Some(index), Some(values))
+        {
             return None;
         }
         let (rows, reached) = match &*entry.status.borrow() {

@@ -59,7 +59,8 @@ impl Timeline {
         snapshot: &Snapshot,
         relation: &Arc<Definition>,
     ) -> Option<BoxStream<'static, Result<RecordBatch>>> {
-        let batches = self.cached(snapshot, relation, None, None, Loading::IfSmall).await?.visible.scan();
+        let batches =
+            self.cached(snapshot, relation, None, None, Loading::IfSmall).await?.visible.scan();
         let batches = batches.map(|(rows, mask)| match mask {
             Some(mask) => Ok(Batch::insert(rows).filter(&mask)?.into_parts().0),
             None => Ok(rows),

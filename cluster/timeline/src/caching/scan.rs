@@ -96,7 +96,8 @@ impl Scan {
             return snapshot.source(&self.spec, &self.context).map(Origin::Files);
         }
         let relation = &self.mark.relation;
-        let Some(rows) = timeline.cached(snapshot, relation, None, None, Loading::IfSmall).await else {
+        let Some(rows) = timeline.cached(snapshot, relation, None, None, Loading::IfSmall).await
+        else {
             return snapshot.source(&self.spec, &self.context).map(Origin::Files);
         };
         let overlay = timeline.overlay(snapshot, relation, None).await?;

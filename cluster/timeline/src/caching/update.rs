@@ -77,7 +77,14 @@ impl Timeline {
             return Ok(());
         }
         let writer = Writer::new(&entry.relation, &self.keyed.budget);
-        let updater = Updater { timeline: Arc::clone(self), entry: Arc::clone(entry), writer, published: snapshot.changed, changed_rows: 0, kept: None };
+        let updater = Updater {
+            timeline: Arc::clone(self),
+            entry: Arc::clone(entry),
+            writer,
+            published: snapshot.changed,
+            changed_rows: 0,
+            kept: None,
+        };
         let mut updater = run(false, updater.load(snapshot)).await?;
         let mut compaction = clock.instant() + COMPACTION_INTERVAL;
         while clock.instant() < entry.expiry() {

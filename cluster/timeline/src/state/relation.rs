@@ -217,7 +217,8 @@ impl Relation {
         let from =
             self.bases.last().map_or(from, |(last, _)| from.max(*last)).max(self.stored.lost_until);
         self.bases.retain(|(earlier, _)| *earlier < from);
-        self.listed.retain(|known| known.strong_count() > 0 && known.as_ptr() != Arc::as_ptr(&files));
+        self.listed
+            .retain(|known| known.strong_count() > 0 && known.as_ptr() != Arc::as_ptr(&files));
         self.listed.push(Arc::downgrade(&files));
         self.bases.push((from, files));
         // The timeline may have forgotten the relation since those changes.

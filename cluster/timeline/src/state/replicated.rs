@@ -39,7 +39,7 @@ pub(crate) struct RelationUpdate {
     pub(crate) is_start: bool,
     /// Present if it is new.
     pub(crate) definition: Option<Arc<Definition>>,
-    /// Its files, and the timestamp from which on they are read. Present if they are new.
+    /// The files, and the timestamp from which on they are read. Present if they are new.
     pub(crate) base: Option<(Timestamp, Arc<Files>)>,
     pub(crate) changes: Vec<Arc<Change>>,
     /// The first and the last timestamp of each change that the leader has merged.
@@ -73,7 +73,9 @@ impl Update {
         let mut leases: Vec<Arc<dyn Any + Send + Sync>> = Vec::new();
         for relation in self.relations.values().flatten() {
             leases.extend(relation.base.iter().map(|(_, files)| Arc::clone(files) as _));
-            leases.extend(relation.changes.iter().filter(has_files).map(|change| Arc::clone(change) as _));
+            leases.extend(
+                relation.changes.iter().filter(has_files).map(|change| Arc::clone(change) as _),
+            );
         }
         leases
     }
@@ -101,7 +103,7 @@ impl State {
                 None => self.remove(&url),
             }
         }
-        self.schedule.advance(update.now);
+        self.schedule.advance_to(update.now);
     }
 
     fn replicate_relation(&mut self, url: &str, update: RelationUpdate) {

@@ -10,7 +10,7 @@ use object_store::memory::InMemory;
 use rainstorm_base::time::SimulatedClock;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::storage::Storage;
-use rainstorm_relation::{MaintenanceTask, MaintenanceWorkers, Part};
+use rainstorm_relation::{MaintenanceTask, Part, TaskWorkers, run_encoded};
 
 use crate::keyed::testing::{changes_of, relation};
 use crate::{Access, Opener, Write};
@@ -24,18 +24,17 @@ struct Worker {
 }
 
 #[async_trait]
-impl MaintenanceWorkers for Worker {
+impl TaskWorkers for Worker {
     fn count(&self) -> usize {
         1
     }
 
-    async fn run(&self, task: &MaintenanceTask) -> bool {
-        self.flushes.fetch_add(usize::from(matches!(task, MaintenanceTask::Flush(_))), Relaxed);
-        let sent: MaintenanceTask = serde_json::from_slice(&serde_json::to_vec(task).unwrap()).unwrap();
-        if self.commits {
-            sent.run(&self.context).await.unwrap();
-        }
-        self.replies
+    async fn call(&self, _: &'static str, task: Vec<u8>) -> Option<bytes::Bytes> {
+        let is_flush = matches!(serde_json::from_slice(&task), Ok(MaintenanceTask::Flush(_)));
+        self.flushes.fetch_add(usize::from(is_flush), Relaxed);
+        self.commits.then_some(())?;
+        let output = run_encoded::<MaintenanceTask>(&task, self.context.clone()).await.unwrap();
+        self.replies.then(|| output.into())
     }
 }
 
@@ -45,8 +44,12 @@ async fn a_large_flush_is_stored_once_whatever_becomes_of_its_worker() {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&store))]);
         let context = ConnectorContext { storage, clock: Arc::new(SimulatedClock::new(1_000_000)) };
-        let worker =
-            Arc::new(Worker { context: context.clone(), commits, replies, flushes: AtomicUsize::new(0) });
+        let worker = Arc::new(Worker {
+            context: context.clone(),
+            commits,
+            replies,
+            flushes: AtomicUsize::new(0),
+        });
         let opener = Opener::new(&store, &context, 1);
         opener.use_workers(Arc::clone(&worker) as _);
         let timeline = opener.open().await.unwrap();
@@ -54,7 +57,8 @@ async fn a_large_flush_is_stored_once_whatever_becomes_of_its_worker() {
         for count in [10, 20_000] {
             let rows: Vec<_> = (0..count).map(|id| (Some(id), None)).collect();
             let locks = timeline.lock(&[(Arc::clone(&table), Access::Insert)]).await.unwrap();
-            let write = Write { parts: vec![Part::Rows(changes_of(&[], &rows))], ..Write::default() };
+            let write =
+                Write { parts: vec![Part::Rows(changes_of(&[], &rows))], ..Write::default() };
             timeline.write(table.url(), write, locks).await.unwrap();
             timeline.flush(&table).await.unwrap();
         }

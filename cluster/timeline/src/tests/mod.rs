@@ -3,8 +3,8 @@
 mod cursors;
 mod delegation;
 mod jobs;
-mod replicas;
 mod leaders;
 mod log;
+mod replicas;
 mod store;
 mod versions;

@@ -32,7 +32,8 @@ fn sent(feed: &mut Feed) -> Update {
 }
 
 async fn rows(snapshot: &Snapshot, context: &ConnectorContext) -> Vec<Row> {
-    let batches: Vec<_> = snapshot.read(&snapshot.relation.schema, context).try_collect().await.unwrap();
+    let batches: Vec<_> =
+        snapshot.read(&snapshot.relation.schema, context).try_collect().await.unwrap();
     let mut rows: Vec<_> = batches.iter().flat_map(rows_of).collect();
     rows.sort();
     rows
@@ -49,8 +50,10 @@ async fn a_replica_has_the_rows_of_its_last_update_and_leases_their_files() {
     let mut feed = Feed::new(&leader);
     feed.follow(table).await.unwrap();
     let stopped = CancellationToken::new();
-    let replica = ReplicaTimeline::new(sent(&mut feed), &store, &context, Arc::new(Confirming), &stopped);
-    let read = || replica.read(&tables, Timestamp::default()).unwrap().snapshots.remove(url).unwrap();
+    let replica =
+        ReplicaTimeline::new(sent(&mut feed), &store, &context, Arc::new(Confirming), &stopped);
+    let read =
+        || replica.read(&tables, Timestamp::default()).unwrap().snapshots.remove(url).unwrap();
     let mut random = StdRng::seed_from_u64(1);
     let mut written = Vec::<Row>::new();
     let mut longest = 0;

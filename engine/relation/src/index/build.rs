@@ -205,7 +205,7 @@ impl Origin {
         let columns = self.indexes.columns_of(&self.relation, &self.layout);
         let Some((workers, columns)) = workers.zip(columns) else { return Ok(None) };
         let rows = Snapshot::of_files(&self.relation, Files::default().with(vec![file.clone()]));
-        let is_built = workers.run(&MaintenanceTask::Index(rows, columns)).await;
+        let is_built = workers.run(MaintenanceTask::Index(rows, columns)).await.is_some();
         if is_built { self.open_stored().await } else { Ok(None) }
     }
 

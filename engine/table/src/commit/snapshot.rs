@@ -1,6 +1,6 @@
 //! Reads the files of a table at one commit, and publishes edits that are based on them.
 
-use std::collections::{BTreeSet, BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use object_store::ObjectStoreExt as _;

@@ -67,7 +67,10 @@ pub(crate) struct BatchQueries {
 
 impl BatchQueries {
     pub(crate) fn new(statements: &Arc<Statements>, node: &Context, workers: &Workers) -> Self {
-        Self { statements: Arc::clone(statements), workers: Arc::new(QueryWorkers::new(node, workers)) }
+        Self {
+            statements: Arc::clone(statements),
+            workers: Arc::new(QueryWorkers::new(node, workers)),
+        }
     }
 
     /// Runs a query and sends its result, unless it is stopped first.

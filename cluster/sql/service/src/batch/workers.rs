@@ -1,5 +1,5 @@
 //! Chooses the workers of a large query, and starts it again if one is lost before its first row. Also chooses the
-//! worker of a maintenance task.
+//! worker of each of the leader's tasks.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
+use bytes::Bytes;
 use rainstorm_base::pool::Pool;
 use rainstorm_core::ErrorKind;
 use rainstorm_jobs::codec;
@@ -15,7 +16,7 @@ use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_queries::{Attempt, Dispatcher, LargeQuery, QueryError, QueryWorker, Size};
-use rainstorm_relation::{MaintenanceTask, MaintenanceWorkers};
+use rainstorm_relation::TaskWorkers;
 
 use super::BatchStep;
 use crate::events::{Events, Stop, send};
@@ -108,7 +109,7 @@ impl QueryWorkers {
     }
 
     /// Lists the workers of the default pool that run outside the leader's process.
-    fn for_maintenance(&self) -> Vec<QueryWorker> {
+    fn for_tasks(&self) -> Vec<QueryWorker> {
         let mut workers = self.available(&Pool::default(), &BTreeSet::new());
         workers.retain(|worker| worker.address != self.node.address);
         workers
@@ -152,28 +153,33 @@ impl QueryWorkers {
 
 #[boxed]
 #[async_trait]
-impl MaintenanceWorkers for QueryWorkers {
+impl TaskWorkers for QueryWorkers {
     fn count(&self) -> usize {
-        self.for_maintenance().len()
+        self.for_tasks().len()
     }
 
-    async fn run(&self, task: &MaintenanceTask) -> bool {
-        let workers = self.for_maintenance();
+    async fn call(&self, name: &'static str, task: Vec<u8>) -> Option<Bytes> {
+        let workers = self.for_tasks();
         let turn = self.turn.fetch_add(1, Relaxed);
-        let Some(worker) = workers.get(turn % workers.len().max(1)) else { return false };
+        let worker = workers.get(turn % workers.len().max(1))?;
         let lost = async {
-            while self.for_maintenance().iter().any(|listed| listed.name == worker.name) {
+            while self.for_tasks().iter().any(|listed| listed.name == worker.name) {
                 self.node.clock.sleep(POLL_INTERVAL).await;
             }
         };
         let done = tokio::select! {
             biased;
-            done = self.dispatcher.maintain(task, worker) => done,
+            done = self.dispatcher.delegate(name, task, worker) => done,
             () = lost => Err("the worker takes no more tasks".to_owned()),
         };
         if let Err(error) = &done {
-            tracing::info!(worker = worker.name, error, "the leader takes over a maintenance task");
+            tracing::info!(
+                worker = worker.name,
+                task = name,
+                error,
+                "the leader takes over a task"
+            );
         }
-        done.is_ok()
+        done.ok().inspect(|_| tracing::debug!(task = name, "a worker has run a task"))
     }
 }

@@ -41,7 +41,7 @@ const SMALL_BYTES: usize = 64 << 10;
 
 /// The stream to the leader.
 struct Link {
-    /// It has at most one request.
+    /// Holds at most one request.
     sender: mpsc::UnboundedSender<FollowRequest>,
     replies: Streaming<FollowReply>,
     /// The request that awaits its answer: when it was sent, and whether it renews the lease.
@@ -89,7 +89,13 @@ impl Starter {
                 all: Dialect::named(&first.dialect),
                 postgres_port: Dialect::named(&first.postgres_dialect),
             },
-            relations: ReplicaTimeline::new(update, &node.files, &node.connectors, upstream, stopped),
+            relations: ReplicaTimeline::new(
+                update,
+                &node.files,
+                &node.connectors,
+                upstream,
+                stopped,
+            ),
             planner: ScriptPlanner::without_timeline(node, &Workers::new(node)),
             plans: Plans::default(),
             plannings: Limit::new(Work::Planning, self.limits, &node.clock),
@@ -124,7 +130,8 @@ impl Starter {
         let (sender, mut requests) = mpsc::unbounded_channel();
         let version = caller.version().to_owned();
         drop(sender.send(FollowRequest { version, renews: true, ..FollowRequest::default() }));
-        let mut client = ReplicasClient::new(connection).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let mut client =
+            ReplicasClient::new(connection).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let requests = stream::poll_fn(move |context| requests.poll_recv(context));
         let replies = client.follow(requests).await.map_err(failed)?.into_inner();
         Ok(Link { sender, replies, unanswered: None, catalog: None, barrier: 0 })

@@ -220,7 +220,11 @@ impl Replica {
     }
 
     /// Awaits work for a limited time.
-    async fn briefly<T>(&self, limit: Duration, work: impl Future<Output = Option<T>>) -> Option<T> {
+    async fn briefly<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = Option<T>>,
+    ) -> Option<T> {
         let timeout = async { self.node.clock.sleep(limit).await };
         tokio::select! {
             biased;

@@ -42,11 +42,14 @@ impl Replica {
             self.briefly(PATIENCE, planning).await?
         };
         let plan = &kept.plan;
-        let (Action::Query(query, ..), Some(node)) = (&plan.action, &plan.node) else { return None };
+        let (Action::Query(query, ..), Some(node)) = (&plan.action, &plan.node) else {
+            return None;
+        };
         (!kept.is_too_large()).then_some(())?;
         let arguments = plan.arguments(&shape, self.node.clock.now_ms())?;
         let timeline = &self.relations.timeline;
-        let mut executor = Executor::new(timeline, &self.node.connectors, &arguments, Limits::INLINE);
+        let mut executor =
+            Executor::new(timeline, &self.node.connectors, &arguments, Limits::INLINE);
         let run = async {
             let floor = self.prepare(&kept, node, floor.get(), &mut executor).await?;
             let rows = executor.run(node).await.inspect_err(|_| kept.note_too_large());

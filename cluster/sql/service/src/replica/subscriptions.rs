@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use rainstorm_core::time::Zone;
 use rainstorm_planner::Needs;
 use rainstorm_planner::steps::{Step, Subscription};
-use rainstorm_core::time::Zone;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use rainstorm_timeline::{Definition, Follower};
@@ -104,7 +104,8 @@ impl Offer {
             drop(self);
         }
         while let Some(reply) = next {
-            let is_last = matches!(reply, Err(_) | Ok(ExecuteEvent { event: Some(Event::Failed(_)) }));
+            let is_last =
+                matches!(reply, Err(_) | Ok(ExecuteEvent { event: Some(Event::Failed(_)) }));
             if events.send(reply).await.is_err() || is_last {
                 return;
             }
@@ -113,7 +114,12 @@ impl Offer {
     }
 
     /// Serves the subscription while the leader stands by. Returns the next event for the client.
-    async fn serve_beside(self, from_leader: &mut Replies, floor: Floor, events: &Events) -> Option<Reply> {
+    async fn serve_beside(
+        self,
+        from_leader: &mut Replies,
+        floor: Floor,
+        events: &Events,
+    ) -> Option<Reply> {
         let stopped = self.replica.stopped.clone();
         let taken_over = CancellationToken::new();
         let serve = self.serve_while_permitted(floor, events.clone(), taken_over.clone());
@@ -136,7 +142,9 @@ impl Offer {
             Ok(()) => next,
             // Clients resume after this error, as they do when the leader is lost.
             Err(_) if stopped.is_cancelled() => Some(Err(Status::unavailable(lost().to_string()))),
-            Err(stop) => Some(Ok(ExecuteEvent { event: Some(Event::Failed(stop.into_failure()?)) })),
+            Err(stop) => {
+                Some(Ok(ExecuteEvent { event: Some(Event::Failed(stop.into_failure()?)) }))
+            }
         }
     }
 
@@ -160,7 +168,12 @@ impl Offer {
         }
     }
 
-    async fn serve(self, floor: Floor, events: Events, taken_over: &CancellationToken) -> Result<(), Stop> {
+    async fn serve(
+        self,
+        floor: Floor,
+        events: Events,
+        taken_over: &CancellationToken,
+    ) -> Result<(), Stop> {
         let Self { replica, subscription, relation, zone, user, interest, .. } = self;
         let timeline = &replica.relations.timeline;
         // The leader has waited for the session's writes.
@@ -190,7 +203,9 @@ impl Offer {
 async fn after_warnings(from_leader: &mut Replies, events: &Events) -> Option<Reply> {
     loop {
         match from_leader.next().await? {
-            Ok(ExecuteEvent { event: Some(warning @ Event::Warning(_)) }) => send(events, warning).await.ok()?,
+            Ok(ExecuteEvent { event: Some(warning @ Event::Warning(_)) }) => {
+                send(events, warning).await.ok()?;
+            }
             other => return Some(other),
         }
     }

@@ -11,9 +11,9 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{JobStarted, RowsFinished};
 use tokio::sync::mpsc;
 
+use super::reading::Read;
 use super::stop::CancelledWithScript;
 use super::{QUEUED_ROWS, ScriptRun};
-use super::reading::Read;
 use crate::events::{Events, Stop, rows_started, send};
 use crate::planning::is_durable;
 use crate::show::analyze;
@@ -83,7 +83,8 @@ impl ScriptRun {
 
     /// Forwards a job's rows and progress until it ends, then reports the outcome.
     pub(super) async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
-        let StartedJob { number, plan, job, results, followed: _followed, leased: _leased } = running;
+        let StartedJob { number, plan, job, results, followed: _followed, leased: _leased } =
+            running;
         let job = &*job.0;
         let (state, failure) = self.follow(job, &plan, results, events).await?;
         send(events, Event::Progress(job.progress())).await?;

@@ -256,8 +256,7 @@ impl PlanCache<'_> {
         if let Some(entry) = self.entry(&key, asked, state).await {
             return entry.plan();
         }
-        let (now, is_long) =
-            (self.clock.instant(), asked.statement.text().len() > SHORT_BYTES);
+        let (now, is_long) = (self.clock.instant(), asked.statement.text().len() > SHORT_BYTES);
         (is_long || filling.counts && self.plans.is_repeated(&key, now)).then_some(())?;
         let first = asked.statement.up_to_first_row()?;
         let entry = match Box::pin(self.new_entry(
@@ -327,7 +326,15 @@ impl PlanCache<'_> {
         let names = plan.relations.iter().map(|relation| relation.name.as_str());
         let names = names.chain(lineages.iter().flat_map(Lineage::names)).chain(shape.words());
         let (basis, limits) = (Basis::of(&planned, names)?, planned.transaction_limits());
-        Some(Entry::Plan(Arc::new(KeptPlan { plan, planned, limits, lineages, mirrors, basis, is_too_large: AtomicBool::new(false) })))
+        Some(Entry::Plan(Arc::new(KeptPlan {
+            plan,
+            planned,
+            limits,
+            lineages,
+            mirrors,
+            basis,
+            is_too_large: AtomicBool::new(false),
+        })))
     }
 
     /// Returns the planned script of a request whose plan is cached.

@@ -188,7 +188,8 @@ impl Scripts {
     ) -> Option<(Arc<KeptPlan>, Input)> {
         if let Some(insert) = ValuesInsert::of(asked.statement, asked.values)
             && !asked.statement.text().contains("${")
-            && let Some(kept) = self.plan_cache().kept_values_plan(asked, &insert, state, filling).boxed().await
+            && let Some(kept) =
+                self.plan_cache().kept_values_plan(asked, &insert, state, filling).boxed().await
             && let Action::Write(write) = &kept.plan.action
             && let Some(columns) =
                 write.values.as_ref().and_then(|values| values.columns(&insert, now))

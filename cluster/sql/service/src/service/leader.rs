@@ -44,7 +44,15 @@ pub(super) struct Leader {
 
 impl Leaders {
     pub fn new(route: Route, clock: ClockRef) -> Self {
-        Self { route, clock, last: Arc::default(), user: None, own: None, files: None, replicas: None }
+        Self {
+            route,
+            clock,
+            last: Arc::default(),
+            user: None,
+            own: None,
+            files: None,
+            replicas: None,
+        }
     }
 
     /// Lets sessions call the master of this process directly, and write to SDFS.

@@ -1,5 +1,6 @@
 //! Reads from the replica of this process, while another master leads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::sync::lock;
@@ -67,7 +68,7 @@ impl Session {
     fn state_without_leader(&self) -> Option<Arc<SessionState>> {
         (self.saved.temporary_objects.is_empty() && self.transaction().is_none()).then_some(())?;
         let mut state = SessionState::default();
-        for (key, value) in &self.saved.settings {
+        for (key, value) in self.saved.settings.iter().collect::<BTreeMap<_, _>>() {
             state.settings.set(key, value).ok()?;
         }
         Some(Arc::new(state))
@@ -75,8 +76,6 @@ impl Session {
 }
 
 fn is_subscription(statement: &StatementText) -> bool {
-    let is_word = |token: &Token| {
-        matches!(token, Token::Word(word) if word.value.eq_ignore_ascii_case("SUBSCRIBE"))
-    };
+    let is_word = |token: &Token| matches!(token, Token::Word(word) if word.value.eq_ignore_ascii_case("SUBSCRIBE"));
     statement.tokens().next().is_some_and(is_word)
 }

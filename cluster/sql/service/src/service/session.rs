@@ -21,8 +21,8 @@ use rainstorm_planner::settings::Settings;
 use rainstorm_planner::steps::WHOLE_RESULT;
 use rainstorm_planner::transaction::{self, Transaction};
 use rainstorm_planner::users::{Role, STAGED_FILE};
-use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use rainstorm_proto::client::client_client::ClientClient;
+use rainstorm_proto::client::{ExecuteEvent, ExecuteRequest};
 use rainstorm_proto::session::sessions_client::SessionsClient;
 use rainstorm_proto::session::statements_client::StatementsClient;
 use rainstorm_proto::session::{
@@ -63,7 +63,7 @@ pub struct Session {
     pub(super) protocol: Protocol,
     /// The copy from which a new leader restores the session.
     pub(super) saved: SessionState,
-    /// That copy as a replica plans with it, once it has been needed. It is `None` if only the leader can.
+    /// The saved state as a replica plans with it, once it has been needed. It is `None` if only the leader can.
     pub(super) replicated: OnceLock<Option<Arc<state::SessionState>>>,
     /// Whether a statement may have changed the session since the copy was made.
     pub(super) is_unsaved: bool,
@@ -268,17 +268,17 @@ impl Session {
         }
         let number = lock(&self.reported).last_request();
         let offer = Box::pin(self.offer_subscription(statement, &mut request)).await;
-        let mut execution =
-            match self.leaders.local().filter(|_| changes_session && is_control(statement)) {
-                Some(scripts) => start_here(scripts, leader.clone(), request, text),
-                None => {
-                    let mut events = call(&leader, request).await?;
-                    if let Some(offer) = offer {
-                        events = offer.start(events, lock(&self.reported).floor.clone());
-                    }
-                    Execution::new(events.into(), leader.clone(), text)
-                }
-            };
+        let mut execution = if let Some(scripts) =
+            self.leaders.local().filter(|_| changes_session && is_control(statement))
+        {
+            start_here(scripts, leader.clone(), request, text)
+        } else {
+            let mut events = call(&leader, request).await?;
+            if let Some(offer) = offer {
+                events = offer.start(events, lock(&self.reported).floor.clone());
+            }
+            Execution::new(events.into(), leader.clone(), text)
+        };
         execution.reported = Some((Arc::clone(&self.reported), number));
         if changes_session {
             let finished = execution.finish().await;

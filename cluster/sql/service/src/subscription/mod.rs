@@ -180,7 +180,11 @@ impl Subscriber {
     }
 
     /// Prepares a new follower, and returns its route if it has a filter by key.
-    async fn route(&self, master: ServingMaster<'_>, position: &Position) -> Result<Option<Route>, Stop> {
+    async fn route(
+        &self,
+        master: ServingMaster<'_>,
+        position: &Position,
+    ) -> Result<Option<Route>, Stop> {
         position.follower.mark_subscriber();
         if self.is_exact() {
             position.follower.keep_apart();
@@ -260,7 +264,7 @@ impl Subscriber {
                 .succeed(url, successor.options.get("path").map_or("", String::as_str))
                 .await?;
         }
-        leader
+        master
             .timeline
             .current(url)
             .filter(|it| it.url() != url)

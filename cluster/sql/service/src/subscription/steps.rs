@@ -79,7 +79,8 @@ impl Decoded {
             return parts;
         }
         // A subscriber meets any error again when it reads the files.
-        let decoded = self.0.get_or_init(async || decode(&parts, columns, context).await.ok()).await;
+        let decoded =
+            self.0.get_or_init(async || decode(&parts, columns, context).await.ok()).await;
         decoded.as_ref().map_or(parts, |(rows, _)| rows.clone())
     }
 }

@@ -37,7 +37,12 @@ impl Default for Turns {
 impl Turns {
     fn within(bytes: usize) -> Self {
         let count = (bytes / READER_BYTES).clamp(2, Semaphore::MAX_PERMITS);
-        Self { count, all: Arc::new(Semaphore::new(count)), by_user: Mutex::default(), decoded: DecodedFiles::default() }
+        Self {
+            count,
+            all: Arc::new(Semaphore::new(count)),
+            by_user: Mutex::default(),
+            decoded: DecodedFiles::default(),
+        }
     }
 
     /// Waits for a turn. Clients without a user cannot be told apart, so only the total limits them.

@@ -99,7 +99,14 @@ pub(crate) struct Users {
 impl Users {
     pub(crate) fn new(store: Arc<dyn ObjectStore>, clock: ClockRef) -> Self {
         let log = AccessLog::new(Arc::clone(&clock));
-        Self { store, clock, log, cached: watch::Sender::new(None), changes: watch::Sender::default(), io: Mutex::default() }
+        Self {
+            store,
+            clock,
+            log,
+            cached: watch::Sender::new(None),
+            changes: watch::Sender::default(),
+            io: Mutex::default(),
+        }
     }
 
     /// Returns the user who has a token, or what is needed to check the password of a client.

@@ -38,7 +38,7 @@ struct Feeding<'a> {
     definitions: DefinitionChanges,
     /// Whether a change has been taken from `definitions` and not yet sent.
     has_new_definitions: bool,
-    /// What decides the warnings of each followed relation, by its URL. It is `None` unless the catalog lists it.
+    /// The facts that decide the warnings of each followed relation, by its URL. It is `None` unless the catalog lists it.
     listed: BTreeMap<String, Option<(Arc<TableDefinition>, Lineage)>>,
     /// The last reply, without its update.
     last: FollowReply,
@@ -195,7 +195,9 @@ fn listed(catalog: &Catalog, url: &str) -> Option<(Arc<TableDefinition>, Lineage
         table.options.get("path").is_some_and(|path| path == url) && table.errors_of().is_none()
     };
     // A plain table may name the directory of a view or a source, whose warnings then count.
-    let has_owner = |table: &&Arc<TableDefinition>| table.is_materialized_view() || table.generation().is_some();
+    let has_owner = |table: &&Arc<TableDefinition>| {
+        table.is_materialized_view() || table.generation().is_some()
+    };
     let table = catalog.tables().filter(is_served).max_by_key(has_owner)?;
     Some((Arc::clone(table), Lineage::of(catalog, &table.name)))
 }

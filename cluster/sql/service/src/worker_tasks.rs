@@ -1,0 +1,21 @@
+//! The kinds of task that a leader gives to its workers.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::{Error, Result};
+use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
+
+/// Runs an encoded task of the type with a name, and returns its encoded output.
+pub fn run_worker_task(
+    name: String,
+    task: Bytes,
+    context: ConnectorContext,
+) -> BoxFuture<'static, Result<Vec<u8>>> {
+    Box::pin(async move {
+        match &*name {
+            MaintenanceTask::NAME => run_encoded::<MaintenanceTask>(&task, context).await,
+            _ => Err(Error::Internal(format!("there is no task '{name}'"))),
+        }
+    })
+}

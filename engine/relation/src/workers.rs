@@ -1,0 +1,66 @@
+//! The leader's way of having one of its workers run a task.
+
+use std::fmt::Debug;
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use rainstorm_base::threads::spawn_blocking;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::{Error, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::runtime::Handle;
+
+/// Work that needs no state of the leader. If it fails on a worker, the leader does the work itself, and so
+/// reports any error.
+pub trait WorkerTask: Serialize + DeserializeOwned + Send + 'static {
+    /// Identifies the type on the wire.
+    const NAME: &'static str;
+    /// The result for the leader.
+    type Output: Serialize + DeserializeOwned;
+
+    /// Does the work in this process.
+    fn run(self, context: ConnectorContext) -> BoxFuture<'static, Result<Self::Output>>;
+}
+
+/// Runs a task that a leader has sent, and encodes its output.
+///
+/// # Errors
+/// If the task fails.
+pub async fn run_encoded<T: WorkerTask>(task: &[u8], context: ConnectorContext) -> Result<Vec<u8>> {
+    let failed = |error| Error::Internal(format!("task '{}': {error}", T::NAME));
+    let task: T = serde_json::from_slice(task).map_err(failed)?;
+    serde_json::to_vec(&task.run(context).await?).map_err(failed)
+}
+
+/// The workers of a leader.
+#[async_trait]
+pub trait TaskWorkers: Debug + Send + Sync {
+    /// Returns how many there are.
+    fn count(&self) -> usize;
+
+    /// Has one of them run an encoded task. Returns `None` if there is none, or the task has not succeeded there.
+    async fn call(&self, name: &'static str, task: Vec<u8>) -> Option<Bytes>;
+}
+
+impl dyn TaskWorkers {
+    /// Has a worker run a task. Returns `None` if the leader must do the work.
+    pub async fn run<T: WorkerTask>(&self, task: T) -> Option<T::Output> {
+        let encoded = spawn_blocking(&Handle::current(), move || serde_json::to_vec(&task));
+        let task = encoded.await.ok()?.ok()?;
+        serde_json::from_slice(&self.call(T::NAME, task).await?).ok()
+    }
+}
+
+/// The extension of a leader's storage that leads to its workers.
+#[derive(Debug, Clone, Default)]
+pub struct WorkerLink(pub Arc<OnceLock<Arc<dyn TaskWorkers>>>);
+
+impl WorkerLink {
+    /// Returns the workers that may take the tasks of this process, if there are any.
+    pub fn workers(context: &ConnectorContext) -> Option<&Arc<dyn TaskWorkers>> {
+        context.storage.extension::<Self>()?.0.get().filter(|workers| workers.count() > 0)
+    }
+}
