@@ -197,6 +197,32 @@ impl WithPart {
 }
 
 impl WritePlan {
+    /// Returns a statement without rows or constraints.
+    #[must_use]
+    pub fn new(kind: WriteKind, table: Arc<Definition>, memory_budget_bytes: usize) -> Self {
+        Self {
+            kind,
+            table,
+            is_enforced: false,
+            has_versions: false,
+            required: Vec::new(),
+            checks: Vec::new(),
+            unique: Vec::new(),
+            arbiters: Vec::new(),
+            on_locked: OnLocked::Wait,
+            generated: Vec::new(),
+            sequences: Vec::new(),
+            purpose: Purpose::Statement,
+            source: None,
+            change: None,
+            returning: None,
+            memory_budget_bytes,
+            values: None,
+            earlier: Vec::new(),
+            query: None,
+        }
+    }
+
     /// Makes NULL stand for the next value in these identity columns.
     pub(crate) fn generate(&mut self, table: &TableDefinition, columns: &[String]) {
         self.generated = table.physical_indices(columns);

@@ -31,4 +31,4 @@ pub use self::delegated::TaskRunner;
 pub use self::dispatch::{Attempt, Dispatcher, QueryWorker};
 pub use self::error::QueryError;
 pub use self::service::QueryService;
-pub use self::sizing::{LargeQuery, Size};
+pub use self::sizing::{LargeQuery, Size, encode_for_workers};

@@ -60,7 +60,7 @@ pub(crate) async fn size_of(
     let large = snapshots_of(&scans, connectors).and_then(|snapshots| {
         Ok(LargeQuery {
             rows,
-            plan: encoded(query, connectors, functions).map_err(reason_of)?,
+            plan: encode_for_workers(query, connectors, functions).map_err(reason_of)?,
             snapshots,
         })
     });
@@ -128,7 +128,10 @@ fn snapshots_of(
 }
 
 /// Encodes a query with the leader's time, and checks that a worker will decode the same query.
-fn encoded(
+///
+/// # Errors
+/// If it will not.
+pub fn encode_for_workers(
     query: &BatchQuery,
     connectors: &ConnectorContext,
     functions: &TaskContext,

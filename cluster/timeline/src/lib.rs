@@ -67,7 +67,7 @@ mod written;
 
 pub use rainstorm_core::connector::timeline::{Definition, Timestamp};
 
-pub use self::caching::{Found, Probe, are_tiny, stored_bytes, with_uncommitted};
+pub use self::caching::{Found, KeyCheck, Probe, are_tiny, stored_bytes, with_uncommitted};
 pub use self::catalog::{WithCatalog, stored_catalog};
 pub use self::cursors::{HeldCursor, Needed};
 pub use self::feed::Feed;

@@ -17,7 +17,7 @@ use rainstorm_core::hash::{hash_bytes, hash_columns};
 const ROWS_MAX: usize = 1 << 20;
 
 /// The rows of one table that a statement has removed or may have replaced.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 pub struct WrittenRows {
     /// The hash of the table's URL.
     table: u64,

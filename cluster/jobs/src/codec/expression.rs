@@ -17,7 +17,23 @@ use rainstorm_core::traverse::Traverse as _;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::with_own_sequences;
 
-pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
+/// Decodes an expression over a schema.
+///
+/// # Errors
+/// If it is malformed, or calls an unknown function.
+pub fn decode(
+    bytes: &[u8],
+    schema: &Schema,
+    functions: &TaskContext,
+) -> Result<Arc<dyn PhysicalExpr>> {
+    Decoder { functions, schema }.expression(bytes)
+}
+
+/// Encodes an expression.
+///
+/// # Errors
+/// If it is nested too deeply, or has no encoding.
+pub fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     if messages(expression) > MESSAGES_MAX {
         let operations = MESSAGES_MAX / 2;
         let message = format!("an expression of more than {operations} nested operations");

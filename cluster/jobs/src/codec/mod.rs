@@ -15,6 +15,8 @@ mod rows;
 mod schema;
 mod settings;
 
+#[doc(hidden)]
+pub use expression::{decode as decode_expression, encode as encode_expression};
 pub use functions::functions;
 pub use graph::{decode_graph, decode_sink, encode_graph, encode_sink};
 #[doc(hidden)]

@@ -10,13 +10,13 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::Error;
 use rainstorm_formats::Encoder;
+use rainstorm_sql_service::STAGED_DIRECTORY;
 use rainstorm_sql_service::service::error::Result;
 use rainstorm_sql_service::service::session::Session;
 use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
-const DIRECTORY: &str = "tables/copy-from-stdin";
 /// The age at which a file must have been left by a master that died.
 const ABANDONED_AFTER_MS: i64 = 24 * 3_600_000;
 /// How many parts are uploaded at the same time.
@@ -35,14 +35,14 @@ impl Staged {
     /// Starts a file, and deletes the abandoned ones.
     pub(super) async fn create(session: &Session) -> Result<Self> {
         let (files, now_ms) = session.files()?;
-        let mut earlier = files.list(Some(&Path::from(DIRECTORY)));
+        let mut earlier = files.list(Some(&Path::from(STAGED_DIRECTORY)));
         while let Some(Ok(file)) = earlier.next().await {
             if file.last_modified.timestamp_millis() < now_ms - ABANDONED_AFTER_MS {
                 // The next COPY tries again.
                 drop(files.delete(&file.location).await);
             }
         }
-        let path = Path::from(format!("{DIRECTORY}/{}.parquet", unique_id().simple()));
+        let path = Path::from(format!("{STAGED_DIRECTORY}/{}.parquet", unique_id().simple()));
         let writer = BufWriter::new(Arc::clone(&files), path.clone());
         Ok(Self { files, path, writer: writer.with_max_concurrency(UPLOADS_MAX), encoder: None })
     }

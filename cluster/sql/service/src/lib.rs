@@ -101,6 +101,8 @@ pub use self::script::sources::health::SourceHealth;
 pub use self::script::views::indexes::ViewIndex;
 pub use self::script::views::status::ViewStatus;
 #[doc(hidden)]
+pub use self::script::write::loads::STAGED_DIRECTORY;
+#[doc(hidden)]
 pub use self::script::{admission::submission_refusal, detach::WAIT, results::NOTE};
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;

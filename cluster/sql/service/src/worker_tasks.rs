@@ -5,6 +5,9 @@ use futures::future::BoxFuture;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
 use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
+use rainstorm_timeline::KeyCheck;
+
+use crate::script::write::loads::Load;
 
 /// Runs an encoded task of the type with a name, and returns its encoded output.
 pub fn run_worker_task(
@@ -15,6 +18,8 @@ pub fn run_worker_task(
     Box::pin(async move {
         match &*name {
             MaintenanceTask::NAME => run_encoded::<MaintenanceTask>(&task, context).await,
+            KeyCheck::NAME => run_encoded::<KeyCheck>(&task, context).await,
+            Load::NAME => run_encoded::<Load>(&task, context).await,
             _ => Err(Error::Internal(format!("there is no task '{name}'"))),
         }
     })

@@ -137,6 +137,9 @@ impl Timeline {
         if !upserts.iter().all(only_adds) {
             return Ok(false);
         }
+        if let Some(are_new) = Box::pin(self.check_keys_on_worker(snapshot, upserts)).await {
+            return Ok(are_new);
+        }
         let relation = &snapshot.relation;
         let columns = Arc::new(relation.schema.project(&relation.key).map_err(failed)?);
         // Each pass reads only the keys, and compares a share of their hashes.

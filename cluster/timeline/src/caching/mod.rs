@@ -3,12 +3,13 @@
 //! - `search`: finds rows through a key or an index
 //! - `at_once`: does that without a snapshot
 //! - `scan`: serves the scans of queries
-//! - `keys`: finds rows by their keys for writers
+//! - `keys`: finds rows by their keys for writers; `new_keys`: checks many new keys on a worker
 //! - `overlay`: adds the changes of a transaction to cached rows
 //! - `update`: loads a relation into the store, and keeps it current
 
 mod at_once;
 mod keys;
+mod new_keys;
 mod overlay;
 mod scan;
 mod search;
@@ -29,6 +30,7 @@ use rainstorm_core::connector::timeline::Definition;
 use rainstorm_macros::boxed;
 use rainstorm_relation::{Part, Snapshot};
 
+pub use self::new_keys::KeyCheck;
 pub use self::overlay::with_uncommitted;
 pub use self::search::{Found, Probe};
 use crate::keyed::values::{conform, failed};

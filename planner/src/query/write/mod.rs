@@ -40,7 +40,7 @@ use crate::explain::plan_text;
 use crate::resolve::resolve_insert;
 use crate::steps::JobPlan;
 use crate::syntax::{Insert, OnConflict, Verb, Write};
-use crate::write::{OnLocked, UniqueIndex, WriteKind, WritePlan};
+use crate::write::{UniqueIndex, WriteKind, WritePlan};
 
 /// A planned statement.
 #[derive(Debug)]
@@ -234,26 +234,14 @@ impl BoundWrite {
             .into_iter()
             .chain(constraints::label_checks(context, table)?);
         let checks = conditions.map(check).collect::<Result<_, SqlErrors>>()?;
+        let memory_budget_bytes = context.session.settings.job_settings().memory_budget_bytes;
         let plan = WritePlan {
-            kind,
             checks,
             unique: UniqueIndex::of(table),
-            arbiters: Vec::new(),
-            on_locked: OnLocked::Wait,
-            generated: Vec::new(),
-            sequences: Vec::new(),
-            purpose: crate::write::Purpose::Statement,
             is_enforced: table.has_enforced_key(),
             has_versions: table.has_versions(),
             required: required.map(|(index, _)| index).collect(),
-            table: storage,
-            source: None,
-            change: None,
-            returning: None,
-            memory_budget_bytes: context.session.settings.job_settings().memory_budget_bytes,
-            values: None,
-            earlier: Vec::new(),
-            query: None,
+            ..WritePlan::new(kind, storage, memory_budget_bytes)
         };
         Ok(Self { plan, job: None, queries: Vec::new() })
     }

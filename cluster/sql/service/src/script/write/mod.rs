@@ -5,6 +5,7 @@
 //!
 //! - `queries`: runs its queries, also over transient rows
 //! - `changes`: collects the rows that it removes and adds
+//! - `loads`: has a worker collect the rows of a large COPY
 //! - `conflicts`: ON CONFLICT
 //! - `keys`: sets of keys, and the check of an enforced key
 //! - `unique`: the checks of unique indexes
@@ -26,6 +27,7 @@ mod duplicates;
 mod errors;
 mod isolation;
 mod keys;
+pub(crate) mod loads;
 mod locks;
 mod parts;
 mod posted;

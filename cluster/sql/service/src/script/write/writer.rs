@@ -21,6 +21,7 @@ use super::changes::{ChangedRows, Changes, Collected, new_rows};
 use super::conflicts::Upsert;
 use super::errors::{commit_failed, duplicate_key, failed};
 use super::keys::{KeySet, find_duplicate, resolve};
+use super::loads::collect_on_worker;
 use super::locks::{KeyLocks, LockedKeys};
 use super::queries::{HeldRows, Queries, Rows};
 use super::sequences::Sequences;
@@ -162,6 +163,10 @@ impl Writer {
     pub(super) async fn collect_from_query(self) -> Result<Collected, Stop> {
         match (&self.plan.source, &self.plan.change) {
             (Some(source), _) => {
+                let loaded = collect_on_worker(&self.plan, &self.timeline, &self.queries.context);
+                if let Some(rows) = Box::pin(loaded).await {
+                    return Ok(rows);
+                }
                 let rows = self.queries.run(source, &[]).await?;
                 self.collect_inserted(rows).await
             }
