@@ -1,10 +1,9 @@
-//! Passes the rows for a table on to the leader.
+//! Takes the rows that are posted to a table.
 
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use rainstorm_proto::session::append_reply::Refusal;
-use rainstorm_proto::session::ingest_client::IngestClient;
 use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat};
 use serde_json::json;
 
@@ -31,8 +30,7 @@ pub(super) async fn append(
     };
     let (user, idempotency_key) = (principal.identity.map(|it| it.id), key_of(&headers)?);
     let request = AppendRequest { table, user, format: format.into(), body, idempotency_key };
-    let call = api.leaders.call(async |leader| IngestClient::new(leader).append(request).await);
-    let reply = api.within(TIMEOUT, async { Ok(call.await??.into_inner()) }).await;
+    let reply = api.within(TIMEOUT, async { Ok(api.leaders.append(request).await??) }).await;
     let reply = reply.map_err(|error| error.with_hint(RETRY_HINT))?;
     let code = match reply.refusal() {
         Refusal::Unspecified => return Ok(confirmation(reply)),

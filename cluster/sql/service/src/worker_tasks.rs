@@ -7,6 +7,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
 use rainstorm_timeline::KeyCheck;
 
+use crate::ingest::log::LogFlush;
 use crate::script::write::loads::Load;
 
 /// Runs an encoded task of the type with a name, and returns its encoded output.
@@ -20,6 +21,7 @@ pub fn run_worker_task(
             MaintenanceTask::NAME => run_encoded::<MaintenanceTask>(&task, context).await,
             KeyCheck::NAME => run_encoded::<KeyCheck>(&task, context).await,
             Load::NAME => run_encoded::<Load>(&task, context).await,
+            LogFlush::NAME => run_encoded::<LogFlush>(&task, context).await,
             _ => Err(Error::Internal(format!("there is no task '{name}'"))),
         }
     })

@@ -5,14 +5,19 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::{
-    Admitted, Append, Keys, LogSettings, Outcome, Requests, Space, StoredLog, log_definition,
+    Admitted, Append, IdempotencyKey, Keys, LogSettings, Outcome, RequestSize, Requests, Space,
+    StoredLog, log_definition,
 };
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_relation::{Change, ChangeFile, Part, WorkerTask};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::{Access, Definition, Locks, Opener, Timeline, Timestamp, Write};
+use serde::{Deserialize, Serialize};
 use tokio::sync::{MappedMutexGuard, Mutex as AsyncMutex, MutexGuard, Notify};
 
 use super::readers::Readers;
@@ -48,6 +53,25 @@ pub(super) struct Prepared {
     pub(super) admitted: Admitted,
     pub(super) write: Write,
     _locks: Locks,
+}
+
+/// Copies commits to the files of a log.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LogFlush {
+    url: String,
+    changes: Vec<Arc<Change>>,
+    size_limit: u64,
+}
+
+impl WorkerTask for LogFlush {
+    const NAME: &'static str = "log flush";
+    type Output = ();
+
+    fn run(self, context: ConnectorContext) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            StoredLog::new(&self.url, &context).store(&self.changes, self.size_limit).await
+        })
+    }
 }
 
 /// The sizes of a log's rows.
@@ -129,6 +153,34 @@ impl Log {
         keys.add(&admitted);
         self.count_commit(at, admitted.bytes);
         Ok(Committed { outcomes: admitted.outcomes, at })
+    }
+
+    /// Stores a request whose rows another master holds. `write` has it write them with a time. Returns `None`
+    /// if that has failed. It is not cancel safe.
+    pub(super) async fn append_remote<F: Future<Output = Option<ChangeFile>>>(
+        self: &Arc<Self>,
+        settings: &LogSettings,
+        size: RequestSize,
+        key: Option<IdempotencyKey>,
+        write: impl FnOnce(TimestampMs) -> F,
+    ) -> Result<Option<(Outcome, Timestamp)>> {
+        let timeline = &self.shared.timeline.open().await?;
+        let mut keys = self.keys(timeline, settings).await?;
+        let time_ms = self.shared.context.clock.now_ms();
+        let space = Box::pin(self.space_for(timeline, size.bytes, settings)).await?;
+        let mut admitted = keys.admit_remote(size, key, time_ms, &space);
+        let outcome = admitted.outcomes.remove(0);
+        if !matches!(outcome, Outcome::Stored(1..)) {
+            return Ok(Some((outcome, timeline.now())));
+        }
+        let Some(file) = write(time_ms).await else { return Ok(None) };
+        let change =
+            Write { parts: vec![Part::File(file)], notes: admitted.notes()?, is_update: false };
+        let locks = timeline.lock(&[(Arc::clone(&self.definition), Access::Insert)]).await?;
+        let at = timeline.write(self.definition.url(), change, locks).await?;
+        keys.add(&admitted);
+        self.count_commit(at, admitted.bytes);
+        Ok(Some((outcome, at)))
     }
 
     /// Admits a request whose change the caller commits with those of other relations. No other
@@ -239,6 +291,13 @@ impl Log {
         let (mut files, url) = (self.files(timeline).await?, self.definition.url());
         let changes = timeline.latest(url)?.changes;
         let Some(at) = changes.last().map(|change| change.at) else { return Ok(()) };
+        let bytes: u64 = changes.iter().flat_map(|it| &it.parts).map(Part::bytes).sum();
+        if let Some(workers) = timeline.workers().filter(|_| bytes >= FLUSH_BYTES) {
+            let task = LogFlush { url: url.to_owned(), changes: changes.clone(), size_limit };
+            // The next call reads the files again, and stores what the worker has left.
+            *files = StoredLog::new(url, &self.shared.context);
+            Box::pin(workers.run(task)).await;
+        }
         files.store(&changes, size_limit).await?;
         drop(changes);
         {

@@ -1,15 +1,17 @@
 //! Stores the rows that are posted to tables. It runs on the leader.
 //!
 //! - `table`: inserts into a table without a connector; the others serve the logs of `http` tables
+//! - `remote`: commits the rows that another master writes
 //! - `maintenance`: visits the logs in the background, and deletes those of dropped tables
 //! - `queue`: combines the requests for one log into commits
 //! - `log`: commits to the timeline, copies the commits to the files, and removes old rows
 //! - `readers`: finds the jobs and views for which a log keeps rows
 
-mod log;
+pub(crate) mod log;
 mod maintenance;
 mod queue;
 mod readers;
+pub(crate) mod remote;
 mod table;
 
 use std::collections::BTreeMap;
@@ -101,12 +103,11 @@ impl Ingest {
             flushes: Notify::new(),
         });
         let planner = Arc::clone(planner);
-        let decodings = Semaphore::new(rainstorm_base::threads::cores().max(DECODINGS_MIN));
         Self {
             planner,
             shared,
             queues: Mutex::default(),
-            decodings,
+            decodings: decodings(),
             running_keys: KeyLocks::default(),
         }
     }
@@ -154,8 +155,17 @@ impl Ingest {
         at: Timestamp,
     ) -> Result<AppendReply, Refused> {
         let Body { ignored_keys, warnings, .. } = body;
-        let reply =
-            AppendReply { ignored_keys, warnings, timestamp: at.0, ..AppendReply::default() };
+        Ok(AppendReply { ignored_keys, warnings, ..Self::confirmation(name, limit, outcome, at)? })
+    }
+
+    /// Like [`reply`](Self::reply), without the remarks on the body.
+    fn confirmation(
+        name: &str,
+        limit: u64,
+        outcome: Outcome,
+        at: Timestamp,
+    ) -> Result<AppendReply, Refused> {
+        let reply = AppendReply { timestamp: at.0, ..AppendReply::default() };
         let (refusal, message) = match outcome {
             Outcome::Stored(rows) => return Ok(AppendReply { rows, ..reply }),
             Outcome::Repeated(rows) => return Ok(AppendReply { rows, is_repeated: true, ..reply }),
@@ -219,19 +229,8 @@ impl Ingest {
         request: AppendRequest,
         read: impl FnOnce(Option<BodyFormat>, Bytes) -> F + Send + 'static,
     ) -> Result<(Body, Option<IdempotencyKey>), Refused> {
-        let format = match request.format() {
-            WireFormat::Unspecified => None,
-            WireFormat::Json => Some(BodyFormat::Json),
-            WireFormat::Csv => Some(BodyFormat::Csv),
-        };
-        let AppendRequest { body, idempotency_key, .. } = request;
-        let decode = async move {
-            let key = idempotency_key
-                .map(|key| IdempotencyKey { key: hash(key.as_bytes()), body: hash(&body) as u64 });
-            Ok(read(format, body).await.map(|body| (body, key)))
-        };
         let _permit = self.decodings.acquire().await;
-        Ok(on_own_thread(decode).await??)
+        Ok(decode(request, read).await??)
     }
 
     /// Returns the queue of a table's log, which is maintained from then on.
@@ -239,6 +238,30 @@ impl Ingest {
         let start = || LogQueue::start(Log::new(&self.shared, name, url));
         lock(&self.queues).entry(url.to_owned()).or_insert_with(start).clone()
     }
+}
+
+/// Returns the limit of the bodies that a master decodes at once.
+pub(crate) fn decodings() -> Semaphore {
+    Semaphore::new(rainstorm_base::threads::cores().max(DECODINGS_MIN))
+}
+
+/// Reads the body of a request on a thread of its own, and hashes its idempotency key.
+pub(crate) async fn decode<F: Future<Output = Result<Body, BodyError>> + Send + 'static>(
+    request: AppendRequest,
+    read: impl FnOnce(Option<BodyFormat>, Bytes) -> F + Send + 'static,
+) -> Result<Result<(Body, Option<IdempotencyKey>), BodyError>, Error> {
+    let format = match request.format() {
+        WireFormat::Unspecified => None,
+        WireFormat::Json => Some(BodyFormat::Json),
+        WireFormat::Csv => Some(BodyFormat::Csv),
+    };
+    let AppendRequest { body, idempotency_key, .. } = request;
+    on_own_thread(async move {
+        let key = idempotency_key
+            .map(|key| IdempotencyKey { key: hash(key.as_bytes()), body: hash(&body) as u64 });
+        Ok(read(format, body).await.map(|body| (body, key)))
+    })
+    .await
 }
 
 /// Returns the first half of a SHA-256 hash. Logs store it, so it must not change.

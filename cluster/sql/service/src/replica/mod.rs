@@ -4,10 +4,12 @@
 //!
 //! - `queries`: small queries with cached plans
 //! - `subscriptions`: the rows and changes of subscribers
+//! - `posts`: the rows of large POSTs, which need no replica
 //! - `link`: applies the leader's updates, and renews the lease
 //! - `requests`: gathers what readers want into one request
 
 mod link;
+mod posts;
 mod queries;
 mod requests;
 mod subscriptions;
@@ -24,7 +26,7 @@ use rainstorm_net::route::Route;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_timeline::{Definition, ReplicaTimeline};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::requests::Requests;
@@ -53,6 +55,7 @@ struct Starter {
     limits: QueryLimits,
     runtime: Handle,
     slot: watch::Sender<Slot>,
+    decodings: Semaphore,
     stopped: CancellationToken,
 }
 
@@ -83,7 +86,7 @@ pub(crate) struct Replica {
     stopped: CancellationToken,
 }
 
-/// What a replica may serve now.
+/// The conditions under which a replica may serve.
 struct Serving {
     lease_end: Instant,
     /// Whether the definitions are being read again.
@@ -113,10 +116,12 @@ impl Replicas {
     /// Creates the handle without any I/O. The current runtime runs the replicas.
     pub fn new(node: Context, route: Route, limits: QueryLimits) -> Self {
         let stopped = CancellationToken::new();
-        let _stop = Arc::new(stopped.clone().drop_guard());
+        let stop = Arc::new(stopped.clone().drop_guard());
         let slot = watch::Sender::new(Slot::Empty);
-        let starter = Starter { node, route, limits, runtime: Handle::current(), slot, stopped };
-        Self { starter: Arc::new(starter), _stop }
+        let decodings = crate::ingest::decodings();
+        let runtime = Handle::current();
+        let starter = Starter { node, route, limits, runtime, slot, decodings, stopped };
+        Self { starter: Arc::new(starter), _stop: stop }
     }
 
     /// Returns whether another master is thought to lead.

@@ -9,6 +9,8 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial;
 use rainstorm_net::route::Route;
+use rainstorm_proto::session::ingest_client::IngestClient;
+use rainstorm_proto::session::{AppendReply, AppendRequest};
 use tonic::Status;
 
 use super::error::{Result, StatementError};
@@ -90,6 +92,19 @@ impl Leaders {
     ) -> Result<Result<T, Status>> {
         let leader = self.current()?;
         leader.call(call(leader.connection.clone()).map(Ok)).await
+    }
+
+    /// Stores the rows that have been posted to a table, like a [`call`](Self::call).
+    pub async fn append(&self, request: AppendRequest) -> Result<Result<AppendReply, Status>> {
+        let append = async |leader: Connection| {
+            if let Some(replicas) = &self.replicas
+                && let Some(reply) = Box::pin(replicas.post(leader.clone(), &request)).await
+            {
+                return reply;
+            }
+            Ok(IngestClient::new(leader).append(request).await?.into_inner())
+        };
+        self.call(append).await
     }
 
     /// Returns the master that is thought to lead.

@@ -78,6 +78,24 @@ impl Requests {
     }
 }
 
+/// The size of a request in a log.
+#[derive(Debug, Clone, Copy)]
+pub struct RequestSize {
+    /// The number of rows.
+    pub rows: u64,
+    /// The bytes that they count towards the size limit.
+    pub bytes: u64,
+}
+
+impl RequestSize {
+    /// Measures decoded rows, which have no time yet.
+    #[must_use]
+    pub fn of(rows: &RecordBatch) -> Self {
+        let times = rows.num_rows() * size_of::<TimestampMs>();
+        Self { rows: rows.num_rows() as u64, bytes: size_of_rows(rows) + times as u64 }
+    }
+}
+
 /// The space of a log.
 #[derive(Debug)]
 pub struct Space {
@@ -117,36 +135,63 @@ impl Keys {
     pub fn admit(&self, Requests { all, time_ms }: Requests, space: &Space) -> Result<Admitted> {
         let (mut admitted, mut batches) = (Admitted::default(), Vec::new());
         for (batch, key) in all {
-            let (rows, size) = (batch.num_rows() as u64, size_of_rows(&batch));
-            let earlier = key.and_then(|IdempotencyKey { key, .. }| {
-                admitted.receipts.iter().find(|receipt| receipt.key == key).or(self.0.get(&key))
-            });
-            let earlier =
-                earlier.filter(|receipt| !is_older(receipt.time_ms, KEY_LIFETIME, time_ms));
-            let outcome = match earlier.copied().zip(key) {
-                Some((earlier, key)) if earlier.body == key.body => Outcome::Repeated(earlier.rows),
-                Some(_) => Outcome::KeyReused,
-                None if rows == 0 => Outcome::Stored(0),
-                None if size > space.limit => Outcome::TooLarge,
-                None if space.used + admitted.bytes + size > space.limit => {
-                    Outcome::Full(space.slowest.clone())
-                }
-                None if key.is_some() && self.0.len() + admitted.receipts.len() >= KEYS_MAX => {
-                    Outcome::TooManyKeys(KEYS_MAX)
-                }
-                None => {
-                    let receipt =
-                        |IdempotencyKey { key, body }| Receipt { key, body, rows, time_ms };
-                    admitted.receipts.extend(key.map(receipt));
-                    admitted.bytes += size;
-                    batches.push(batch);
-                    Outcome::Stored(rows)
-                }
-            };
-            admitted.outcomes.push(outcome);
+            let size = RequestSize { rows: batch.num_rows() as u64, bytes: size_of_rows(&batch) };
+            if self.decide(size, key, time_ms, space, &mut admitted) {
+                batches.push(batch);
+            }
         }
         admitted.rows = combined(&batches)?;
         Ok(admitted)
+    }
+
+    /// Decides about a request whose rows another master holds.
+    #[must_use]
+    pub fn admit_remote(
+        &self,
+        size: RequestSize,
+        key: Option<IdempotencyKey>,
+        time_ms: TimestampMs,
+        space: &Space,
+    ) -> Admitted {
+        let mut admitted = Admitted::default();
+        self.decide(size, key, time_ms, space, &mut admitted);
+        admitted
+    }
+
+    /// Adds the outcome of a request to a commit. Returns whether its rows are stored.
+    fn decide(
+        &self,
+        RequestSize { rows, bytes }: RequestSize,
+        key: Option<IdempotencyKey>,
+        time_ms: TimestampMs,
+        space: &Space,
+        admitted: &mut Admitted,
+    ) -> bool {
+        let earlier = key.and_then(|IdempotencyKey { key, .. }| {
+            admitted.receipts.iter().find(|receipt| receipt.key == key).or(self.0.get(&key))
+        });
+        let earlier = earlier.filter(|receipt| !is_older(receipt.time_ms, KEY_LIFETIME, time_ms));
+        let outcome = match earlier.copied().zip(key) {
+            Some((earlier, key)) if earlier.body == key.body => Outcome::Repeated(earlier.rows),
+            Some(_) => Outcome::KeyReused,
+            None if rows == 0 => Outcome::Stored(0),
+            None if bytes > space.limit => Outcome::TooLarge,
+            None if space.used + admitted.bytes + bytes > space.limit => {
+                Outcome::Full(space.slowest.clone())
+            }
+            None if key.is_some() && self.0.len() + admitted.receipts.len() >= KEYS_MAX => {
+                Outcome::TooManyKeys(KEYS_MAX)
+            }
+            None => {
+                let receipt = |IdempotencyKey { key, body }| Receipt { key, body, rows, time_ms };
+                admitted.receipts.extend(key.map(receipt));
+                admitted.bytes += bytes;
+                Outcome::Stored(rows)
+            }
+        };
+        let is_stored = matches!(outcome, Outcome::Stored(1..));
+        admitted.outcomes.push(outcome);
+        is_stored
     }
 
     /// Adds the keys of a commit that has succeeded.
@@ -171,7 +216,10 @@ pub(super) fn combined(batches: &[RecordBatch]) -> Result<Option<RecordBatch>> {
 }
 
 /// Appends the column with the time at which rows are stored. Readers find it by its position.
-fn with_time(rows: &RecordBatch, time_ms: TimestampMs) -> Result<RecordBatch, ArrowError> {
+pub(super) fn with_time(
+    rows: &RecordBatch,
+    time_ms: TimestampMs,
+) -> Result<RecordBatch, ArrowError> {
     let field = Arc::new(Field::new("", DataType::Int64, false));
     let fields: Vec<_> = rows.schema_ref().fields().iter().cloned().chain([field]).collect();
     let times: ArrayRef = Arc::new(Int64Array::from_value(time_ms, rows.num_rows()));
@@ -179,6 +227,6 @@ fn with_time(rows: &RecordBatch, time_ms: TimestampMs) -> Result<RecordBatch, Ar
     RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
 }
 
-fn not_combined(error: ArrowError) -> Error {
+pub(super) fn not_combined(error: ArrowError) -> Error {
     Error::compute("combine the rows of requests", error)
 }

@@ -37,7 +37,7 @@ use rainstorm_core::time::instant_type;
 use rainstorm_filesystem::TEXT_OPTIONS;
 
 #[doc(hidden)]
-pub use self::admission::{Admitted, Keys, Requests, Space};
+pub use self::admission::{Admitted, Keys, RequestSize, Requests, Space};
 pub use self::admission::{Append, IdempotencyKey, Outcome};
 #[doc(hidden)]
 pub use self::body::{Body, read_body};
@@ -49,7 +49,7 @@ use self::source::LogSource;
 #[doc(hidden)]
 pub use self::source::{LogEnds, offset_in_log};
 #[doc(hidden)]
-pub use self::stored::{StoredLog, log_definition};
+pub use self::stored::{StoredLog, log_definition, write_request};
 pub use self::writer::LogWriter;
 
 /// The `http` connector.

@@ -12,11 +12,12 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
+use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 use rainstorm_macros::boxed;
 use rainstorm_relation::{Change, ChangeFile, Part};
 
-use super::admission::{Admitted, Keys, combined};
+use super::admission::{Admitted, Keys, combined, not_combined, with_time};
 use super::files::{
     ATTEMPTS_MAX, FREED_PART, Files, SEGMENT_BYTES_MIN, contended, have_same_columns,
 };
@@ -56,20 +57,54 @@ impl Admitted {
         context: &ConnectorContext,
     ) -> Result<(Vec<Part>, Vec<String>)> {
         let Some(rows) = self.rows.clone() else { return Ok((Vec::new(), Vec::new())) };
-        let mut notes = Vec::new();
-        if !self.receipts.is_empty() {
-            notes.push(LogFile::of_receipts(self.receipts.clone()).header()?);
-        }
-        if self.bytes <= INLINE_BYTES_MAX {
-            return Ok((vec![Part::Rows(Batch::insert(rows))], notes));
-        }
-        // The file has the format of a segment, since no one table defines the columns of a log.
-        let (log, name) = (Log::open(url, &context.storage)?, unique_id().simple().to_string());
-        let (url, count) = (format!("{url}/{CHANGES}/{name}"), rows.num_rows() as u64);
-        log.write(&log.change_path(&name), &LogFile::of_rows(0, rows), PutMode::Overwrite).await?;
-        let file = ChangeFile { url, rows: count, bytes: self.bytes, has_retractions: false };
-        Ok((vec![Part::File(file)], notes))
+        let part = if self.bytes <= INLINE_BYTES_MAX {
+            Part::Rows(Batch::insert(rows))
+        } else {
+            Part::File(write_change(url, rows, context).await?)
+        };
+        Ok((vec![part], self.notes()?))
     }
+
+    /// Returns the notes that the timeline commits with the rows.
+    ///
+    /// # Errors
+    /// `Internal`.
+    pub fn notes(&self) -> Result<Vec<String>> {
+        let receipts = Some(&self.receipts).filter(|receipts| !receipts.is_empty());
+        receipts.map(|it| LogFile::of_receipts(it.clone()).header()).into_iter().collect()
+    }
+}
+
+/// Writes the decoded rows of a request that the leader has admitted at a time.
+///
+/// # Errors
+/// `Storage`.
+#[boxed]
+pub async fn write_request(
+    url: &str,
+    rows: &RecordBatch,
+    time_ms: TimestampMs,
+    context: &ConnectorContext,
+) -> Result<ChangeFile> {
+    write_change(url, with_time(rows, time_ms).map_err(not_combined)?, context).await
+}
+
+/// Writes the rows of a commit. The file has the format of a segment, since no one table defines the columns
+/// of a log.
+async fn write_change(
+    url: &str,
+    rows: RecordBatch,
+    context: &ConnectorContext,
+) -> Result<ChangeFile> {
+    let (log, name) = (Log::open(url, &context.storage)?, unique_id().simple().to_string());
+    let file = ChangeFile {
+        url: format!("{url}/{CHANGES}/{name}"),
+        rows: rows.num_rows() as u64,
+        bytes: size_of_rows(&rows),
+        has_retractions: false,
+    };
+    log.write(&log.change_path(&name), &LogFile::of_rows(0, rows), PutMode::Overwrite).await?;
+    Ok(file)
 }
 
 /// A change of the files.
