@@ -8,6 +8,7 @@ use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
 use rainstorm_timeline::KeyCheck;
 
 use crate::ingest::log::LogFlush;
+use crate::script::sources::ranges::RangeCopy;
 use crate::script::write::loads::Load;
 
 /// Runs an encoded task of the type with a name, and returns its encoded output.
@@ -22,6 +23,7 @@ pub fn run_worker_task(
             KeyCheck::NAME => run_encoded::<KeyCheck>(&task, context).await,
             Load::NAME => run_encoded::<Load>(&task, context).await,
             LogFlush::NAME => run_encoded::<LogFlush>(&task, context).await,
+            RangeCopy::NAME => run_encoded::<RangeCopy>(&task, context).await,
             _ => Err(Error::Internal(format!("there is no task '{name}'"))),
         }
     })

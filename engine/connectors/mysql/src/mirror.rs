@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use rainstorm_base::format::Format;
 use rainstorm_core::connector::upstream::{
-    CopiedRows, Copy, HasHistory, KeyRange, Listed, Log, LogEvent, RemoteName, RowChanges,
-    Selection, Shape, Subscription, TYPES, Upstream,
+    CopiedRows, Copy, HasHistory, Includes, KeyRange, Listed, Log, LogEvent, RemoteName,
+    RowChanges, Selection, Shape, Subscription, TYPES, Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionResult, Options};
@@ -224,6 +224,20 @@ impl Upstream for Mirror {
     }
 
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {
+        let copy = self.copy_described(subscription, range).await?.map(|(copy, _)| copy);
+        copy.ok_or_else(|| Error::Internal("the copy of a MySQL table has not begun".to_owned()))
+    }
+
+    fn included_in(&self, snapshot: &str) -> Option<Includes> {
+        let included = GtidSet::parse(snapshot).ok()?;
+        Some(Box::new(move |transaction| included.contains(transaction)))
+    }
+
+    async fn copy_described(
+        &self,
+        subscription: &Subscription,
+        range: KeyRange,
+    ) -> Result<Option<(Copy, String)>> {
         let (table, names) = (table_of(subscription)?, [subscription.name.clone()]);
         let snapshot = Snapshot::take(&self.server, &names, range == KeyRange::All).await?;
         if !snapshot.included.covers(&table.since) {
@@ -244,8 +258,9 @@ impl Upstream for Mirror {
             let ended = || Err(Error::Internal("the copy of a MySQL table has ended".to_owned()));
             batches.poll_recv(context).map(|batch| batch.unwrap_or_else(ended).transpose())
         });
+        let described = included.to_string();
         let includes = Box::new(move |transaction: &str| included.contains(transaction));
-        Ok(Copy { rows: rows.fuse().boxed(), includes, end })
+        Ok(Some((Copy { rows: rows.fuse().boxed(), includes, end }, described)))
     }
 
     async fn end_of_log(&self) -> Result<String> {

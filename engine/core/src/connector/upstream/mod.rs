@@ -61,7 +61,7 @@ pub struct Subscription {
 pub type TransactionId = Arc<str>;
 
 /// The rows that a copy reads.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyRange {
     /// All rows. [`Copy::includes`] must then be exact.
     All,
@@ -70,6 +70,10 @@ pub enum KeyRange {
     /// The row with this [key](Incomplete::moved_to), if it exists.
     Key(String),
 }
+
+/// The type of [`Copy::includes`].
+#[doc(hidden)]
+pub type Includes = Box<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// Rows from one snapshot of the database, which is taken when the copy is requested.
 pub struct Copy {
@@ -271,6 +275,23 @@ pub trait Upstream: Debug + Send + Sync {
 
     /// Reads rows of a table. It takes no lock that makes writers wait for long.
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy>;
+
+    /// Like [`copy`](Self::copy), and also describes the snapshot for [`included_in`](Self::included_in). That lets
+    /// another process read the rows. Returns `None` if the connector cannot do so.
+    #[doc(hidden)]
+    async fn copy_described(
+        &self,
+        _subscription: &Subscription,
+        _range: KeyRange,
+    ) -> Result<Option<(Copy, String)>> {
+        Ok(None)
+    }
+
+    /// Returns [`Copy::includes`] of a described snapshot.
+    #[doc(hidden)]
+    fn included_in(&self, _snapshot: &str) -> Option<Includes> {
+        None
+    }
 
     /// Returns a mark that the log [passes](Self::has_passed) once it has every commit so far.
     async fn end_of_log(&self) -> Result<String>;

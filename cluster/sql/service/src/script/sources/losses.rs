@@ -8,11 +8,12 @@ use arrow::datatypes::Schema;
 use rainstorm_catalog::OnError;
 use rainstorm_core::connector::upstream::CopiedRows;
 use rainstorm_core::wording::type_sql;
+use serde::{Deserialize, Serialize};
 
 use crate::script::differences::{Outcome, counted};
 
 /// The way in which a value is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Fate {
     Skipped,
     Null,
@@ -20,7 +21,7 @@ enum Fate {
 }
 
 /// The values of one column that have had one fate.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Lost {
     count: u64,
     /// The database's text of the first value.
@@ -28,13 +29,13 @@ struct Lost {
 }
 
 /// The losses of the rows that have been copied.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Losses {
     /// The number of rows with any lost value, including the skipped rows.
     rows: u64,
     skipped_rows: u64,
     /// Keyed by the index of the column.
-    values: BTreeMap<(usize, Fate), Lost>,
+    values: BTreeMap<usize, BTreeMap<Fate, Lost>>,
 }
 
 impl Losses {
@@ -54,7 +55,8 @@ impl Losses {
         });
         for (value, fate) in misfits.chain(altered) {
             let first = || Lost { count: 0, example: value.value.clone() };
-            self.values.entry((value.column, fate)).or_insert_with(first).count += 1;
+            let of_column = self.values.entry(value.column).or_default();
+            of_column.entry(fate).or_insert_with(first).count += 1;
         }
         rows.extend(batch.altered.iter().map(|value| value.row));
         self.rows += rows.len() as u64;
@@ -64,8 +66,11 @@ impl Losses {
     pub(super) fn extend(&mut self, other: Self) {
         self.rows += other.rows;
         self.skipped_rows += other.skipped_rows;
-        for (key, Lost { count, example }) in other.values {
-            self.values.entry(key).or_insert(Lost { count: 0, example }).count += count;
+        for (column, fates) in other.values {
+            let own = self.values.entry(column).or_default();
+            for (fate, Lost { count, example }) in fates {
+                own.entry(fate).or_insert(Lost { count: 0, example }).count += count;
+            }
         }
     }
 
@@ -76,7 +81,9 @@ impl Losses {
         }
         outcome.lossy_rows = self.rows;
         outcome.compared_rows += self.skipped_rows;
-        for ((column, fate), Lost { count, example }) in &self.values {
+        let values = self.values.iter();
+        let values = values.flat_map(|(column, fates)| fates.iter().map(move |it| (column, it)));
+        for (column, (fate, Lost { count, example })) in values {
             let field = columns.field(*column);
             let what = match fate {
                 Fate::Skipped => format!("{} skipped", counted(*count, "row")),

@@ -274,7 +274,7 @@ impl Mirror {
             (self.pipelines.planner.catalog.changes(), Instant::MIN);
         changes.mark_changed();
         loop {
-            self.tables.request_copies(&self.position, &mut self.copies);
+            self.tables.request_copies(&self.position, &self.record, &mut self.copies);
             let (mut is_due, was_connected) = (false, self.is_connected);
             tokio::select! {
                 event = log.next() => {

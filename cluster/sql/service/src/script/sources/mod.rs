@@ -28,7 +28,7 @@ mod messages;
 mod mirror;
 mod misfits;
 mod open;
-mod ranges;
+pub(crate) mod ranges;
 mod serving;
 pub(super) mod status;
 mod steps;

@@ -186,14 +186,19 @@ impl Tables {
     pub(super) fn request_copies(
         &mut self,
         position: &str,
+        source: &SharedSource,
         copies: &mut JoinSet<(Key, Result<Copied>)>,
     ) {
         let mut under_way = self.generations.values().filter(|copy| copy.is_reading()).count();
+        let workers = self.timeline.workers().map(|workers| (workers, source));
         for (&key, generation) in &mut self.generations {
             let is_under_way = generation.is_reading();
             if self.machine.may_copy(key, is_under_way, under_way)
-                && let Some(request) =
-                    generation.request((&self.upstream, position), &self.pipelines.node.connectors)
+                && let Some(request) = generation.request(
+                    (&self.upstream, position),
+                    workers,
+                    &self.pipelines.node.connectors,
+                )
             {
                 under_way += usize::from(!is_under_way);
                 generation.note_task(copies.spawn(async move { (key, request.await) }));

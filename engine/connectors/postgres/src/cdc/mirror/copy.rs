@@ -8,7 +8,9 @@ use arrow::array::RecordBatch;
 use futures::{StreamExt, TryStreamExt};
 use postgres_protocol::escape::escape_identifier;
 use rainstorm_core::Result;
-use rainstorm_core::connector::upstream::{CopiedRows, Copy, KeyRange, Shape, Subscription};
+use rainstorm_core::connector::upstream::{
+    CopiedRows, Copy, Includes, KeyRange, Shape, Subscription,
+};
 use tokio_postgres::CopyOutStream;
 
 use super::Source;
@@ -105,11 +107,18 @@ async fn check(
     Ok(table)
 }
 
+/// Returns the transactions of a snapshot that [`begin`] has described.
+pub(super) fn included_in(snapshot: &str) -> Option<Includes> {
+    let snapshot = Snapshot::parse(snapshot)?;
+    Some(Box::new(move |transaction| snapshot.includes(transaction)))
+}
+
+/// Starts a copy, and describes its snapshot.
 pub(super) async fn begin(
     source: &Arc<Source>,
     subscription: &Subscription,
     range: KeyRange,
-) -> Result<Copy> {
+) -> Result<(Copy, String)> {
     let (state, shape) = (State::decode(&subscription.state)?, &subscription.shape);
     let (name, catalog) = (&state.name, source.catalog().await?);
     let is_whole = state.kind == "p" || !state.heirs.is_empty();
@@ -127,7 +136,8 @@ pub(super) async fn begin(
         KeyRange::After(None, _) | KeyRange::All => Vec::new(),
     };
     let row = catalog.query_one(SNAPSHOT, &[&bound]).await.map_err(of_client)?;
-    let snapshot = Snapshot::parse(row.get(0)).ok_or_else(malformed)?;
+    let snapshot: String = row.get(0);
+    let includes = included_in(&snapshot).ok_or_else(malformed)?;
     // The snapshot may have an asynchronous commit that has not been flushed.
     let (end, flushed) = catalog.log_ends().await?;
     if flushed < end {
@@ -146,11 +156,8 @@ pub(super) async fn begin(
         catalog,
         end,
     };
-    Ok(Copy {
-        rows: futures::stream::try_unfold(reader, Reader::next).boxed(),
-        includes: Box::new(move |transaction| snapshot.includes(transaction)),
-        end: end.to_string(),
-    })
+    let rows = futures::stream::try_unfold(reader, Reader::next).boxed();
+    Ok((Copy { rows, includes, end: end.to_string() }, snapshot))
 }
 
 /// A COPY that is running.

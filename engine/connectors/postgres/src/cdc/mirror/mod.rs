@@ -24,8 +24,8 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{
-    Copy, HasHistory, KeyRange, Listed, Log, RemoteName, Retention, Selection, Subscription, TYPES,
-    Upstream,
+    Copy, HasHistory, Includes, KeyRange, Listed, Log, RemoteName, Retention, Selection,
+    Subscription, TYPES, Upstream,
 };
 use rainstorm_core::connector::{ConnectorContext, Lease};
 use rainstorm_core::option::{OptionError, OptionResult, Options};
@@ -314,7 +314,19 @@ impl Upstream for Mirror {
     }
 
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {
-        Box::pin(copy::begin(&self.0, subscription, range)).await
+        Ok(Box::pin(copy::begin(&self.0, subscription, range)).await?.0)
+    }
+
+    async fn copy_described(
+        &self,
+        subscription: &Subscription,
+        range: KeyRange,
+    ) -> Result<Option<(Copy, String)>> {
+        Box::pin(copy::begin(&self.0, subscription, range)).await.map(Some)
+    }
+
+    fn included_in(&self, snapshot: &str) -> Option<Includes> {
+        copy::included_in(snapshot)
     }
 
     fn has_passed(&self, position: &str, end: &str) -> bool {

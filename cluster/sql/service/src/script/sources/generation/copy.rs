@@ -9,18 +9,22 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rainstorm_catalog::SharedSource;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::upstream::{ForeignKey, KeyRange, ParentChanges, Upstream};
-use rainstorm_relation::{Part, PartWriter};
+use rainstorm_relation::{Part, PartWriter, TaskWorkers};
 use rainstorm_timeline::{Timeline, with_uncommitted};
 use tokio::task::{AbortHandle, Id};
 
 use super::{Copying, Generation, Phase};
 use crate::script::sources::changes::{TableEvent, filtered, insertions, since_truncation};
 use crate::script::sources::foreign_keys::apply_to_copy;
-use crate::script::sources::ranges::{Copied, RANGE_ROWS, read_range};
+use crate::script::sources::open::held_bytes_max;
+use crate::script::sources::ranges::{
+    Copied, RANGE_ROWS, RangeRequest, Summary, WORKER_TABLE_ROWS,
+};
 
 /// The task that reads a range. Dropping it ends the task.
 struct Request(AbortHandle);
@@ -68,6 +72,7 @@ impl Generation {
     pub(in crate::script::sources) fn request(
         &mut self,
         (upstream, position): (&Arc<dyn Upstream>, &str),
+        workers: Option<(&Arc<dyn TaskWorkers>, &SharedSource)>,
         context: &ConnectorContext,
     ) -> Option<impl Future<Output = Result<Copied>> + Send + use<>> {
         let Phase::Copying(copying) = &self.state.phase else { return None };
@@ -90,15 +95,27 @@ impl Generation {
         if reading.copied.is_some() || reading.request.is_some() {
             return None;
         }
-        let (upstream, subscription) = (Arc::clone(upstream), self.state.subscription.clone());
+        let subscription = self.state.subscription.clone();
+        let is_large =
+            copying.rows.max(subscription.estimated_rows.unwrap_or(0)) >= WORKER_TABLE_ROWS;
+        let workers = workers.filter(|_| is_large && !matches!(range, KeyRange::Key(_)));
+        let workers = workers.map(|(workers, source)| (Arc::clone(workers), source.clone()));
+        let relation = Arc::clone(&self.relation);
+        let request =
+            RangeRequest { subscription, range, relation, on_error, bytes_max: held_bytes_max() };
         let (has_begun, count) = (reading.has_begun, Arc::clone(&reading.rows));
-        let (relation, context) = (Arc::clone(&self.relation), context.clone());
+        let (upstream, context) = (Arc::clone(upstream), context.clone());
         Some(async move {
             if !has_begun {
-                upstream.await_visibility(&subscription).await?;
+                upstream.await_visibility(&request.subscription).await?;
             }
-            read_range(&*upstream, &subscription, range, (&relation, &context), on_error, &count)
-                .await
+            if let Some((workers, source)) = workers
+                && let Some(copied) = request.on_worker(&workers, source, &*upstream).await
+            {
+                count.store(copied.summary.count, Ordering::Relaxed);
+                return Ok(copied);
+            }
+            Ok(Box::pin(request.read(&*upstream, false, &context, &count)).await?.0)
         })
     }
 
@@ -116,7 +133,7 @@ impl Generation {
 
     pub(in crate::script::sources) fn receive(&mut self, copied: Copied) {
         if let Some(reading) = &mut self.reading {
-            reading.range_rows = Some(copied.next_rows);
+            reading.range_rows = Some(copied.summary.next_rows);
             (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
         }
     }
@@ -130,12 +147,17 @@ impl Generation {
         context: &ConnectorContext,
     ) -> Result<Vec<Part>> {
         self.is_changed |= !events.is_empty() && !std::mem::replace(&mut copying.has_changes, true);
+        let mut written = Vec::new();
         if let Some(reading) = &mut self.reading {
             reading.recent.extend(events.iter().cloned());
-            if let Some(Copied {
-                range, mut rows, misfits, losses, last_key, includes, end, ..
-            }) = reading.copied.take()
-            {
+            if let Some(mut copied) = reading.copied.take() {
+                // Only a range that the log has not touched is committed as a worker has written it.
+                if copying.has_changes || !reading.cascades.is_empty() {
+                    copied.load(&self.relation, context).await?;
+                }
+                let Copied { summary, mut rows, parts, includes, .. } = copied;
+                let Summary { range, misfits, losses, last_key, end, .. } = summary;
+                written = parts;
                 let is_included =
                     |event: &&TableEvent| event.transactions().iter().all(|it| includes(it));
                 reading.recent.drain(..reading.recent.iter().take_while(is_included).count());
@@ -183,7 +205,7 @@ impl Generation {
         for changes in changes {
             writer.push(Batch::insert(changes.rows.clone())).await?;
         }
-        writer.finish().await
+        Ok([written, writer.finish().await?].concat())
     }
 
     /// Keeps the events of a table without a key, until the log has passed its copy.
@@ -195,11 +217,13 @@ impl Generation {
         context: &ConnectorContext,
     ) -> Result<Vec<Part>> {
         self.reading.iter_mut().for_each(|reading| reading.recent.extend(events.iter().cloned()));
-        let is_passed =
-            |reading: &mut Reading| reading.copied.as_ref().is_some_and(|it| has_passed(&it.end));
+        let is_passed = |reading: &mut Reading| {
+            reading.copied.as_ref().is_some_and(|it| has_passed(&it.summary.end))
+        };
         let Some(Reading {
             mut recent,
-            copied: Some(Copied { mut parts, misfits, losses, includes, .. }),
+            copied:
+                Some(Copied { mut parts, summary: Summary { misfits, losses, .. }, includes, .. }),
             ..
         }) = self.reading.take_if(is_passed)
         else {
