@@ -64,7 +64,7 @@ impl Blocks {
             let rows = rows.slice(first, block_rows.min(count - first));
             let bytes = match &mut codec {
                 Some(codec) => encode_rows(codec, &rows),
-                None => block::encode(&rows),
+                None => block::encode(&rows).map(|pieces| pieces.concat()),
             };
             let extent = self.file.append(&bytes.map_err(failed)?)?;
             let row_bytes = row_bytes(&rows).div_ceil(rows.num_rows());

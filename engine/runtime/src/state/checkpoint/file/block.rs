@@ -8,11 +8,13 @@ use std::io::Cursor;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, NullArray, RecordBatch};
+use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamReader;
-use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+use arrow::ipc::writer::{IpcWriteOptions, StreamEncoder};
 use arrow::ipc::{CompressionType, MetadataVersion};
+use bytes::Bytes;
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::batch::{record_batch, views};
 
@@ -25,19 +27,28 @@ type Result<T> = std::result::Result<T, ArrowError>;
 const PLAIN: &str = "block.plain";
 /// The size of the sample from which a column's compressibility is estimated.
 const SAMPLE_BYTES: usize = 2048;
-/// Room for the metadata and padding of a column in one stream.
-const FIELD_BYTES: usize = 1024;
 /// Up to this size, LZ4 saves next to nothing, and setting it up for each buffer is most of the work.
 const TINY_BYTES: usize = 2048;
 /// The alignment of buffers in a tiny block, which would otherwise be mostly padding.
 const TINY_ALIGNMENT: usize = 16;
+/// A smaller piece of a block is joined with its neighbors.
+const PIECE_BYTES_MIN: usize = 16 << 10;
 
-pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
+/// Lets [`Bytes`] own a buffer.
+struct Shared(Buffer);
+
+impl AsRef<[u8]> for Shared {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+/// Returns the pieces of a block. Large uncompressed columns are not copied.
+pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<Bytes>> {
     let rows = views::compact(rows);
     if row_bytes(&rows) <= TINY_BYTES {
         let options = IpcWriteOptions::try_new(TINY_ALIGNMENT, false, MetadataVersion::V5)?;
-        let mut block = Vec::new();
-        return write_stream(&widen(&rows)?, options, &mut block).map(|()| block);
+        return Ok(joined(&stream_of(&widen(&rows)?, options)?));
     }
     let rows = narrow(&rows)?;
     let mut plain = Vec::new();
@@ -50,16 +61,24 @@ pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
         let nulls = nulls.with_metadata([(PLAIN.to_owned(), String::new())].into());
         Ok(Some((nulls, Arc::new(NullArray::new(column.len())) as _)))
     })?;
-    let mut block = Vec::with_capacity(row_bytes(&rows) + 2 * FIELD_BYTES * rows.num_columns());
     let lz4 = IpcWriteOptions::default().try_with_compression(Some(CompressionType::LZ4_FRAME))?;
-    write_stream(&others, lz4, &mut block)?;
+    let mut buffers = stream_of(&others, lz4)?;
     if !plain.is_empty() {
         let (fields, columns): (Vec<_>, _) = plain.into_iter().unzip();
         let plain = record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())?;
-        write_stream(&plain, IpcWriteOptions::default(), &mut block)?;
+        buffers.extend(stream_of(&plain, IpcWriteOptions::default())?);
     }
-    block.shrink_to_fit();
-    Ok(block)
+    Ok(joined(&buffers))
+}
+
+/// Copies each run of small buffers into one piece.
+fn joined(buffers: &[Buffer]) -> Vec<Bytes> {
+    let is_small = |buffer: &Buffer| buffer.len() < PIECE_BYTES_MIN;
+    let piece = |run: &[Buffer]| match run {
+        [large] if !is_small(large) => Bytes::from_owner(Shared(large.clone())),
+        _ => run.iter().map(Buffer::as_slice).collect::<Vec<_>>().concat().into(),
+    };
+    buffers.chunk_by(|one, next| is_small(one) && is_small(next)).map(piece).collect()
 }
 
 /// Estimates whether LZ4 halves a column. On incompressible data it is slowest, and takes longer
@@ -84,10 +103,11 @@ pub(crate) fn decode(block: &[u8]) -> Result<RecordBatch> {
     widen(&map_columns(&others, |field, _| Ok(is_left(field).then(|| plain.next()).flatten()))?)
 }
 
-fn write_stream(rows: &RecordBatch, options: IpcWriteOptions, block: &mut Vec<u8>) -> Result<()> {
-    let mut writer = StreamWriter::try_new_with_options(block, rows.schema_ref(), options)?;
-    writer.write(rows)?;
-    writer.finish()
+fn stream_of(rows: &RecordBatch, options: IpcWriteOptions) -> Result<Vec<Buffer>> {
+    let mut encoder = StreamEncoder::try_new_with_options(rows.schema_ref(), options)?;
+    let mut buffers = encoder.encode(rows)?;
+    buffers.extend(encoder.finish()?);
+    Ok(buffers)
 }
 
 /// Reads a stream that contains one batch, up to its end.

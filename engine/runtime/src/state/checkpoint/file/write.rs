@@ -69,11 +69,11 @@ fn write_table(
             version,
             kind,
             groups,
-            offset: blocks.iter().map(Bytes::len).sum::<usize>() as u64,
-            length: block.len() as u64,
-            checksum: crc32c::crc32c(&block),
+            offset: entries.last().map_or(0, |last| last.offset + last.length),
+            length: block.iter().map(Bytes::len).sum::<usize>() as u64,
+            checksum: block.iter().fold(0, |sum, piece| crc32c::crc32c_append(sum, piece)),
         });
-        blocks.push(block.into());
+        blocks.extend(block);
     }
     Ok(())
 }
