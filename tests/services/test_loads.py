@@ -1,5 +1,6 @@
 """The rows of large COPYs, POSTs and sources pass the leader by."""
 
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
@@ -91,3 +92,39 @@ def test_workers_copy_large_tables_of_a_source(postgres, rainstorm, is_busy):
         for table in ("keyed", "heap"):
             mirror.assert_same(f"SELECT count(*), sum(id), sum(v) FROM shop.{table}")
         assert finished_tasks(rainstorm, "range copy") >= 3
+
+
+@pytest.mark.parametrize("event", ["verify", "column", "history", "misfit", "kill", "freeze"])
+def test_a_worker_reads_a_busy_log_until_the_leader_must(postgres, rainstorm, event):
+    rainstorm.environment["RAINSTORM_LOG"] = "warn,rainstorm_sql_service::script::sources=debug"
+    postgres.sql("""CREATE TABLE a (id int PRIMARY KEY, v int, n numeric(5), note text);
+        ALTER TABLE a ALTER note SET STORAGE EXTERNAL;
+        INSERT INTO a SELECT i, 0, 1, CASE WHEN i < 9 THEN repeat('x', 9000) END
+        FROM generate_series(1, 12000) i;
+        CREATE TABLE b (v int); ALTER TABLE b REPLICA IDENTITY FULL""")
+
+    def change_and_compare():
+        for step in range(5):
+            postgres.sql(f"""UPDATE a SET v = v + 1 WHERE id % 5 = {step};
+                UPDATE a SET id = -id WHERE abs(id) = {step + 1}; INSERT INTO b VALUES ({step})""")
+        postgres.sql("TRUNCATE b; INSERT INTO b VALUES (7), (7), (8); DELETE FROM b WHERE v = 8")
+        mirror.assert_same("SELECT id, v, length(note) FROM shop.a")
+        mirror.assert_same("SELECT * FROM shop.b")
+
+    with closing(Mirrored(postgres, rainstorm)) as mirror:
+        mirror.create()
+        if event in ("verify", "kill"):
+            mirror.sql("ALTER TABLE shop.b SET HISTORY = INTERVAL '1' HOUR")
+        postgres.sql("UPDATE a SET v = 1")
+        wait_until("a worker reads", lambda: "a worker reads the log" in rainstorm.log("m1"))
+        change_and_compare()
+        assert "returns the log" not in rainstorm.log("w1")
+        {
+            "verify": lambda: mirror.verify("SOURCE shop"),
+            "column": lambda: postgres.sql("ALTER TABLE a ADD c int DEFAULT 3"),
+            "history": lambda: mirror.sql("ALTER TABLE shop.a SET HISTORY = INTERVAL '1' HOUR"),
+            "misfit": lambda: postgres.sql("UPDATE a SET n = 'NaN' WHERE id = 99"),
+            "kill": lambda: rainstorm.kill_node("w1"),
+            "freeze": lambda: rainstorm.nodes["w1"].send_signal(signal.SIGSTOP),
+        }[event]()
+        change_and_compare()

@@ -169,7 +169,7 @@ def test_tables_are_added_and_removed_while_the_others_run(postgres, mirror):
 
 
 def test_an_interrupted_copy_continues_and_is_reconciled_with_the_log(postgres, mirror):
-    rows = 150_000
+    rows = 450_000
     postgres.sql(f"""CREATE TABLE big (id int PRIMARY KEY, n int);
         INSERT INTO big SELECT n, 0 FROM generate_series(1, {rows}) n; ANALYZE big""")
     mirror.create("TABLES (orders)")

@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::execution::TaskContext;
 use futures::future::{BoxFuture, join_all, select_all, try_join_all};
-use futures::{FutureExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::Error;
 use rainstorm_core::connector::ConnectorContext;
@@ -16,11 +16,14 @@ use rainstorm_jobs::codec::reports::decode_note;
 use rainstorm_macros::boxed;
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::current::queries::{
-    DelegateRequest, FindingsRequest, JoinRequest, RunRequest,
+    DelegateRequest, FindingsRequest, JoinRequest, RunRequest, Utterance,
 };
 use rainstorm_proto::worker::Peer;
+use rainstorm_relation::Conversation;
+use tokio::sync::mpsc;
 
 use crate::connections::{Connections, Remote};
+use crate::delegated::contents;
 use crate::error::QueryError;
 use crate::rows::{self, Rows};
 use crate::sizing::{self, LargeQuery, Size};
@@ -82,6 +85,21 @@ impl Dispatcher {
         let call = async { client.delegate(request).await?.into_inner().message().await };
         let reply = call.await.map_err(|status| status.message().to_owned())?;
         reply.map(|reply| reply.output).ok_or_else(|| "the worker has not replied".to_owned())
+    }
+
+    /// Starts a conversation with a worker. It connects when its first message is awaited.
+    #[must_use]
+    pub fn converse(&self, worker: &QueryWorker) -> Option<Conversation> {
+        let peer = Peer { worker_id: worker.name.clone(), address: worker.address.clone() };
+        let mut client = self.connections.to(&[peer]).ok()?.remove(0).client;
+        let (sender, mut sent) = mpsc::unbounded_channel();
+        let requests = stream::poll_fn(move |context| {
+            sent.poll_recv(context).map(|content| content.map(|content| Utterance { content }))
+        });
+        let replies = async move { client.converse(requests).await.ok() };
+        let replies = stream::once(replies.boxed()).flat_map(stream::iter);
+        let received = replies.flat_map(|replies| contents(replies.into_inner())).boxed();
+        Some(Conversation { sender, received })
     }
 
     /// Starts a query on some workers. If it is `analyzed`, its result is one row with its measurements.

@@ -21,12 +21,12 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::current::queries::queries_server::{Queries, QueriesServer};
 use rainstorm_proto::current::queries::{
     DelegateReply, DelegateRequest, FindingsReply, FindingsRequest, JoinReply, JoinRequest,
-    ReadRequest, RunRequest, SetTaskReply, SetTaskRequest,
+    ReadRequest, RunRequest, SetTaskReply, SetTaskRequest, Utterance,
 };
 use rainstorm_relation::{RowSource, Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::QueryPart;
 use tokio::sync::Semaphore;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::codec::Codec;
 use crate::connections::Connections;
@@ -141,6 +141,15 @@ impl Queries for QueryService {
     type RunStream = rows::Events;
     type ReadStream = rows::Events;
     type DelegateStream = BoxStream<'static, Result<DelegateReply, Status>>;
+    type ConverseStream = BoxStream<'static, Result<Utterance, Status>>;
+
+    async fn converse(
+        &self,
+        request: Request<Streaming<Utterance>>,
+    ) -> Reply<Self::ConverseStream> {
+        let context = self.connectors.clone();
+        Ok(Response::new(delegated::converse(request.into_inner(), self.runner, context)))
+    }
 
     async fn delegate(&self, request: Request<DelegateRequest>) -> Reply<Self::DelegateStream> {
         let run = delegated::run(

@@ -55,7 +55,7 @@ pub use self::stored::{Difference, Files, StoredTable};
 #[doc(hidden)]
 pub use self::ticked::reshared;
 pub use self::ticked::{check_shares, into_shares, split_on_timeline};
-pub use self::workers::{TaskWorkers, WorkerLink, WorkerTask, run_encoded};
+pub use self::workers::{Conversation, TaskWorkers, WorkerLink, WorkerTask, run_encoded};
 pub use self::writer::PartWriter;
 
 #[doc(hidden)]

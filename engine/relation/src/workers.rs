@@ -6,12 +6,14 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
+use tokio::sync::mpsc;
 
 /// Work that needs no state of the leader. If it fails on a worker, the leader does the work itself, and so
 /// reports any error.
@@ -35,6 +37,14 @@ pub async fn run_encoded<T: WorkerTask>(task: &[u8], context: ConnectorContext) 
     serde_json::to_vec(&task.run(context).await?).map_err(failed)
 }
 
+/// One end of a lasting exchange between the leader and a worker. Dropping either end ends the other.
+pub struct Conversation {
+    /// Each side waits for an answer before it sends more than small messages.
+    pub sender: mpsc::UnboundedSender<Bytes>,
+    /// The messages of the other side.
+    pub received: BoxStream<'static, Bytes>,
+}
+
 /// The workers of a leader.
 #[async_trait]
 pub trait TaskWorkers: Debug + Send + Sync {
@@ -43,6 +53,11 @@ pub trait TaskWorkers: Debug + Send + Sync {
 
     /// Has one of them run an encoded task. Returns `None` if there is none, or the task has not succeeded there.
     async fn call(&self, name: &'static str, task: Vec<u8>) -> Option<Bytes>;
+
+    /// Starts a conversation with one of them. Returns `None` if there is none.
+    fn converse(self: Arc<Self>) -> Option<Conversation> {
+        None
+    }
 }
 
 impl dyn TaskWorkers {

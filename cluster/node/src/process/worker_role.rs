@@ -6,7 +6,7 @@ use rainstorm_core::Result;
 use rainstorm_jobs::codec;
 use rainstorm_proto::current::queries::queries_server::QueriesServer;
 use rainstorm_queries::QueryService;
-use rainstorm_sql_service::run_worker_task;
+use rainstorm_sql_service::WORKER_TASKS;
 use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
 
 use crate::context::Context;
@@ -36,7 +36,7 @@ impl WorkerRole {
             caller: context.caller.clone(),
         };
         let WorkerConfig { connectors, functions, caller, .. } = config.clone();
-        let queries = QueryService::server(connectors, functions, caller, slots, run_worker_task);
+        let queries = QueryService::server(connectors, functions, caller, slots, WORKER_TASKS);
         let worker = Worker::new(config, Arc::new(master.clone()))?;
         Ok(Self { name: context.name.clone(), worker, master, queries })
     }

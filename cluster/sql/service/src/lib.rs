@@ -96,7 +96,7 @@ pub use self::replica::Replicas;
 #[doc(hidden)]
 pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]
-pub use self::script::sources::health::SourceHealth;
+pub use self::script::sources::{health::SourceHealth, remote_log::BusyLogRows};
 #[doc(hidden)]
 pub use self::script::views::indexes::ViewIndex;
 pub use self::script::views::status::ViewStatus;
@@ -107,6 +107,6 @@ pub use self::script::{admission::submission_refusal, detach::WAIT, results::NOT
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;
 #[doc(hidden)]
-pub use self::worker_tasks::run_worker_task;
+pub use self::worker_tasks::WORKER_TASKS;
 #[doc(hidden)]
 pub use rainstorm_pipelines::status::{Verdict, Verification};

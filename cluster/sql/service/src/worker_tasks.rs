@@ -4,15 +4,19 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
+use rainstorm_queries::TaskRunner;
 use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
 use rainstorm_timeline::KeyCheck;
 
 use crate::ingest::log::LogFlush;
+use crate::script::sources::log_worker;
 use crate::script::sources::ranges::RangeCopy;
 use crate::script::write::loads::Load;
 
-/// Runs an encoded task of the type with a name, and returns its encoded output.
-pub fn run_worker_task(
+/// The code that does a leader's work on a worker.
+pub const WORKER_TASKS: TaskRunner = TaskRunner { run, converse: log_worker::serve };
+
+fn run(
     name: String,
     task: Bytes,
     context: ConnectorContext,

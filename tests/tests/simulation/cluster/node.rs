@@ -94,7 +94,7 @@ impl Node {
                 functions,
                 caller,
                 slots,
-                rainstorm_sql_service::run_worker_task,
+                rainstorm_sql_service::WORKER_TASKS,
             ));
         let links = Links {
             own: self.caller(),
@@ -139,6 +139,8 @@ impl Node {
     fn connectors(&self, leader: &Route) -> ConnectorContext {
         let storage = Storage::new([("sdfs".to_owned(), Arc::clone(&self.files))]);
         let storage = storage.with_extension(sql::timeline_link(leader.clone(), self.clock()));
+        let busy_rows = if self.world.settings.seed.is_multiple_of(2) { usize::MAX } else { 1 };
+        let storage = storage.with_extension(sql::BusyLogRows(busy_rows));
         ConnectorContext { storage, clock: self.clock() }
     }
 }

@@ -2,12 +2,14 @@
 //! worker of each of the leader's tasks.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::StreamExt as _;
 use rainstorm_base::pool::Pool;
 use rainstorm_core::ErrorKind;
 use rainstorm_jobs::codec;
@@ -16,7 +18,7 @@ use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_queries::{Attempt, Dispatcher, LargeQuery, QueryError, QueryWorker, Size};
-use rainstorm_relation::TaskWorkers;
+use rainstorm_relation::{Conversation, TaskWorkers};
 
 use super::BatchStep;
 use crate::events::{Events, Stop, send};
@@ -115,6 +117,18 @@ impl QueryWorkers {
         workers
     }
 
+    fn next_for_task(&self) -> Option<QueryWorker> {
+        let workers = self.for_tasks();
+        workers.get(self.turn.fetch_add(1, Relaxed) % workers.len().max(1)).cloned()
+    }
+
+    /// Waits until a worker takes no more tasks.
+    async fn loss_of(&self, worker: &QueryWorker) {
+        while self.for_tasks().iter().any(|listed| listed.name == worker.name) {
+            self.node.clock.sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Waits until a named pool has a worker, and tells the client if that takes time.
     async fn wait_for_worker(&self, pool: &Pool, events: &Events) -> Result<(), Stop> {
         let mut has_warned = false;
@@ -159,18 +173,11 @@ impl TaskWorkers for QueryWorkers {
     }
 
     async fn call(&self, name: &'static str, task: Vec<u8>) -> Option<Bytes> {
-        let workers = self.for_tasks();
-        let turn = self.turn.fetch_add(1, Relaxed);
-        let worker = workers.get(turn % workers.len().max(1))?;
-        let lost = async {
-            while self.for_tasks().iter().any(|listed| listed.name == worker.name) {
-                self.node.clock.sleep(POLL_INTERVAL).await;
-            }
-        };
+        let worker = &self.next_for_task()?;
         let done = tokio::select! {
             biased;
             done = self.dispatcher.delegate(name, task, worker) => done,
-            () = lost => Err("the worker takes no more tasks".to_owned()),
+            () = self.loss_of(worker) => Err("the worker takes no more tasks".to_owned()),
         };
         if let Err(error) = &done {
             tracing::info!(
@@ -181,5 +188,12 @@ impl TaskWorkers for QueryWorkers {
             );
         }
         done.ok().inspect(|_| tracing::debug!(task = name, "a worker has run a task"))
+    }
+
+    fn converse(self: Arc<Self>) -> Option<Conversation> {
+        let worker = self.next_for_task()?;
+        let Conversation { sender, received } = self.dispatcher.converse(&worker)?;
+        let received = received.take_until(async move { self.loss_of(&worker).await }).boxed();
+        Some(Conversation { sender, received })
     }
 }

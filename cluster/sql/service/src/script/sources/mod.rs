@@ -5,7 +5,9 @@
 //!
 //! - `steps`, `flush`, `verify`: the statements, which wait for the mirrors
 //! - `mirror`: the task of one source
+//! - `remote_log`, `log_worker`: a worker reads a busy log for it
 //! - `tables`: adds and removes the generations of its tables
+//! - `removal`: deletes the rows of generations and sources
 //! - `serving`: gives them to the catalog, and stops the views that cannot follow
 //! - `generation`: one copy of a table, and how it is reconciled with the log
 //! - `changes`: turns what the log says about a table into changes of whole rows
@@ -23,12 +25,15 @@ mod flush;
 mod foreign_keys;
 mod generation;
 pub(crate) mod health;
+pub(crate) mod log_worker;
 mod losses;
 mod messages;
 mod mirror;
 mod misfits;
 mod open;
 pub(crate) mod ranges;
+pub(crate) mod remote_log;
+mod removal;
 mod serving;
 pub(super) mod status;
 mod steps;

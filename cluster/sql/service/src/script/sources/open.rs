@@ -17,6 +17,8 @@ use super::transactions::write_of;
 /// How much memory the changes of one transaction may take. Only those of a table that is still being copied
 /// cannot spill. The table with most of them is then copied again instead.
 pub(super) const TRANSACTION_MIB: usize = 128;
+/// A commit takes no further transactions once it has this many rows.
+pub(super) const COMMIT_ROWS: usize = 50_000;
 /// Changes spill once they take the memory limit divided by this.
 const SPILL_DIVISOR: usize = 16;
 

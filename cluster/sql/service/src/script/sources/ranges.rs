@@ -61,6 +61,8 @@ pub(super) struct Copied {
     /// All others.
     pub(super) parts: Vec<Part>,
     pub(super) includes: Includes,
+    /// Whether the leader has read them after a worker had failed to.
+    pub(super) is_taken_over: bool,
     _memory: Option<Reservation>,
 }
 
@@ -105,7 +107,14 @@ impl RangeRequest {
         let task = RangeCopy { source, request: self.clone() };
         let WrittenRange { summary, parts, snapshot } = workers.run(task).await?;
         let includes = upstream.included_in(&snapshot)?;
-        Some(Copied { summary, rows: Vec::new(), parts, includes, _memory: None })
+        Some(Copied {
+            summary,
+            rows: Vec::new(),
+            parts,
+            includes,
+            is_taken_over: false,
+            _memory: None,
+        })
     }
 
     /// Reads the range, or a shorter one if its rows are too large. `count` has the rows that have been read. A
@@ -166,7 +175,10 @@ impl RangeRequest {
             let count = read_rows as u64;
             let summary = Summary { range, count, misfits, losses, last_key, end, next_rows };
             let parts = writer.finish().await?;
-            return Ok((Copied { summary, rows, parts, includes, _memory: memory }, snapshot));
+            return Ok((
+                Copied { summary, rows, parts, includes, is_taken_over: false, _memory: memory },
+                snapshot,
+            ));
         }
     }
 }

@@ -19,8 +19,8 @@ use tokio::task::{Id, JoinSet};
 
 use super::cascades::stop_orphans;
 use super::generation::Generation;
-use super::mirror::delete;
 use super::ranges::Copied;
+use super::removal::delete;
 use super::serving::Serving;
 use super::status::{Check, Copies, Source};
 use crate::script::pipelines::Pipelines;

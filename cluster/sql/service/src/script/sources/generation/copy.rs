@@ -45,6 +45,8 @@ pub(super) struct Reading {
     request: Option<Request>,
     /// Whether a range has been read, so that the events before `recent` are known to be visible.
     has_begun: bool,
+    /// Whether a worker has failed to read a range. It may be unable to reach the database.
+    stays_on_leader: bool,
     copied: Option<Copied>,
     /// The rows of the next range, once one has been read.
     range_rows: Option<usize>,
@@ -98,7 +100,8 @@ impl Generation {
         let subscription = self.state.subscription.clone();
         let is_large =
             copying.rows.max(subscription.estimated_rows.unwrap_or(0)) >= WORKER_TABLE_ROWS;
-        let workers = workers.filter(|_| is_large && !matches!(range, KeyRange::Key(_)));
+        let workers = workers
+            .filter(|_| is_large && !reading.stays_on_leader && !matches!(range, KeyRange::Key(_)));
         let workers = workers.map(|(workers, source)| (Arc::clone(workers), source.clone()));
         let relation = Arc::clone(&self.relation);
         let request =
@@ -109,13 +112,17 @@ impl Generation {
             if !has_begun {
                 upstream.await_visibility(&request.subscription).await?;
             }
+            let is_taken_over = workers.is_some();
             if let Some((workers, source)) = workers
                 && let Some(copied) = request.on_worker(&workers, source, &*upstream).await
             {
                 count.store(copied.summary.count, Ordering::Relaxed);
                 return Ok(copied);
             }
-            Ok(Box::pin(request.read(&*upstream, false, &context, &count)).await?.0)
+            let (mut copied, _) =
+                Box::pin(request.read(&*upstream, false, &context, &count)).await?;
+            copied.is_taken_over = is_taken_over;
+            Ok(copied)
         })
     }
 
@@ -133,6 +140,7 @@ impl Generation {
 
     pub(in crate::script::sources) fn receive(&mut self, copied: Copied) {
         if let Some(reading) = &mut self.reading {
+            reading.stays_on_leader |= copied.is_taken_over;
             reading.range_rows = Some(copied.summary.next_rows);
             (reading.copied, reading.request, reading.has_begun) = (Some(copied), None, true);
         }

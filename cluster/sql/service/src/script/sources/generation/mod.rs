@@ -75,6 +75,22 @@ pub(super) struct Generation {
     pub(super) losses: Losses,
 }
 
+/// A consistent generation, as a worker gets it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SentGeneration {
+    name: String,
+    url: String,
+    state: State,
+}
+
+impl SentGeneration {
+    pub(super) fn received(self) -> Result<Generation> {
+        let id = GenerationId::of_url(&self.url);
+        let id = id.ok_or_else(|| Error::Internal(format!("'{}' is no generation", self.url)))?;
+        Generation::of_state(&self.name, id, self.state)
+    }
+}
+
 fn table_of(
     name: &str,
     id: &GenerationId,
@@ -140,6 +156,18 @@ impl Generation {
             reading: None,
             parts: Vec::new(),
             losses: Losses::default(),
+        })
+    }
+
+    /// Returns it in the form for a worker, unless only the leader can apply its changes.
+    pub(super) fn for_worker(&self) -> Option<SentGeneration> {
+        let is_plain = self.is_consistent()
+            && self.misfits().is_empty()
+            && self.subscription().shape.foreign_keys.is_empty();
+        is_plain.then(|| SentGeneration {
+            name: self.table.name.clone(),
+            url: self.id.url(),
+            state: self.state.clone(),
         })
     }
 

@@ -1,27 +1,26 @@
 //! The task of one shared source. It follows the log, and commits all its tables at once.
 
+mod events;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rainstorm_base::format::Format;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_catalog::{GenerationId, SharedSource, TableDefinition};
+use rainstorm_catalog::{SharedSource, TableDefinition};
 use rainstorm_core::connector::LeaseStore;
-use rainstorm_core::connector::upstream::{
-    HasHistory, Log, LogEvent, ParentChanges, Revision, Upstream,
-};
+use rainstorm_core::connector::upstream::{HasHistory, Upstream};
 use rainstorm_core::{Error, ErrorKind, JobId, Result};
 use rainstorm_pipelines::source::{ConnectionEvent, Key};
 use rainstorm_timeline::{Definition, MirrorWrite, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use super::cascades;
-use super::changes::TableEvent;
-use super::open::{OpenTransaction, TRANSACTION_MIB, held_bytes_max};
+use super::open::OpenTransaction;
 use super::ranges::Copied;
+use super::remote_log::{Next, Reader, RemoteLog, Traffic};
+use super::removal::{holder, remove};
 use super::status::{Source, Status};
 use super::tables::Tables;
 use super::transactions::Transactions;
@@ -33,8 +32,6 @@ const FORMAT: Format = Format::new("source position", 1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the status is published and replaced generations are looked at.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
-/// A commit takes no further transactions once it has this many rows.
-const COMMIT_ROWS: usize = 50_000;
 const DETACHED: &str = "the restore of a backup has stopped it, because the original cluster may still \
     use its replication slot; ALTER SOURCE … SET with any of its options resumes it";
 
@@ -108,6 +105,7 @@ async fn attempt(
     let (source, pipelines) = (Arc::clone(source), Arc::clone(pipelines));
     let (events, copies, open) = Default::default();
     let mut mirror = Mirror {
+        traffic: Traffic::new(&pipelines.node.connectors),
         pipelines,
         source,
         timeline,
@@ -119,6 +117,7 @@ async fn attempt(
         stored: String::new(),
         stored_at,
         events,
+        resolved: Vec::new(),
         open,
         copies,
         is_connected: false,
@@ -153,44 +152,6 @@ fn unreadable(table: &TableDefinition) -> Error {
     ))
 }
 
-/// Returns the name under which a source holds its lease.
-fn holder(id: &str) -> String {
-    format!("source-{id}")
-}
-
-/// Releases what a dropped source holds in its database, and deletes its rows.
-async fn remove(pipelines: &Pipelines, timeline: &Timeline, id: &str) -> Result<()> {
-    pipelines.runner.release_leases(&holder(id)).await?;
-    let relations =
-        timeline.relations().into_iter().filter_map(|it| GenerationId::of_url(it.url()));
-    let mut stored: Vec<_> = relations.filter(|it| it.source == id).collect();
-    // The next leader finds the source by any relation that is left.
-    stored.sort();
-    for generation in stored.iter().rev() {
-        delete(pipelines, timeline, generation).await?;
-    }
-    Ok(())
-}
-
-/// Removes a generation from the timeline, and deletes its files.
-pub(super) async fn delete(
-    pipelines: &Pipelines,
-    timeline: &Timeline,
-    id: &GenerationId,
-) -> Result<()> {
-    timeline.remove(&id.url()).await?;
-    let (store, directory) = pipelines.node.connectors.storage.resolve(&id.url())?;
-    let files = store.list(Some(&directory)).map_ok(|file| file.location).boxed();
-    let deleted = store.delete_stream(files).try_collect::<Vec<_>>().await;
-    deleted.map(drop).map_err(|error| Error::storage("delete the files of a source", error))
-}
-
-/// An event that the mirror must handle before it takes further ones.
-enum Interruption {
-    Revised(Key, Revision),
-    Cascade(Key, ParentChanges),
-}
-
 struct Mirror {
     pipelines: Arc<Pipelines>,
     source: Arc<Source>,
@@ -207,7 +168,10 @@ struct Mirror {
     /// The events of whole transactions that are not committed yet, and those of the next transaction.
     events: Transactions,
     open: OpenTransaction,
+    /// The writes of the transactions that a worker has kept apart.
+    resolved: Vec<Vec<MirrorWrite>>,
     copies: JoinSet<(Key, Result<Copied>)>,
+    traffic: Traffic,
     /// Whether the log has had an end. A log that is not the source's may fail only after it is opened.
     is_connected: bool,
 }
@@ -225,7 +189,7 @@ impl Mirror {
                 .upstream
                 .follow(&self.position, subscriptions, self.has_history(&keys))
                 .await?;
-            Box::pin(self.read(log, &keys)).await?;
+            Box::pin(self.read(Reader::Own(log), &keys)).await?;
             self.open = OpenTransaction::default();
         }
     }
@@ -268,7 +232,7 @@ impl Mirror {
     }
 
     /// Reads the log for these generations, until it has to be opened for others.
-    async fn read(&mut self, mut log: Box<dyn Log>, keys: &[Key]) -> Result<()> {
+    async fn read(&mut self, mut log: Reader, keys: &[Key]) -> Result<()> {
         let clock = Arc::clone(&self.pipelines.node.clock);
         let (mut changes, mut next_report) =
             (self.pipelines.planner.catalog.changes(), Instant::MIN);
@@ -277,29 +241,19 @@ impl Mirror {
             self.tables.request_copies(&self.position, &self.record, &mut self.copies);
             let (mut is_due, was_connected) = (false, self.is_connected);
             tokio::select! {
-                event = log.next() => {
-                    match self.take(event?, log.as_mut(), keys)? {
-                        Some(Interruption::Revised(key, revision)) => {
-                            self.commit().await?;
-                            return self.tables.revise(key, revision).await;
+                next = log.next() => match (next?, &mut log) {
+                    (Next::Event(event), Reader::Own(log)) => {
+                        match Box::pin(self.handle(event, log.as_mut(), keys)).await? {
+                            Some(has_news) => is_due = has_news,
+                            None => return Ok(()),
                         }
-                        Some(Interruption::Cascade(key, parents)) => {
-                            is_due = self.commit().await?;
-                            let storage = (&self.timeline, &self.pipelines.node.connectors);
-                            let generations = &mut self.tables.generations;
-                            Box::pin(cascades::apply((key, parents), generations, &mut self.open, storage)).await?;
-                        }
-                        None => {}
                     }
-                    if self.open.should_spill() {
-                        is_due |= self.commit().await?;
-                        let context = &self.pipelines.node.connectors;
-                        Box::pin(self.open.spill(&mut self.tables.generations, &self.timeline, context)).await?;
+                    (Next::Step(step), _) => self.take_step(step)?,
+                    _ => {
+                        self.traffic.pause(clock.instant());
+                        return Ok(());
                     }
-                    if let Some(key) = self.open.overflowing() {
-                        return self.copy_instead(key).await;
-                    }
-                }
+                },
                 Some(done) = self.copies.join_next_with_id() => match done {
                     Ok((task, (key, copied))) => self.tables.receive(key, task, copied),
                     Err(error) if error.is_cancelled() => {}
@@ -311,7 +265,7 @@ impl Mirror {
                 () = clock.sleep_until(next_report) => is_due = self.tables.is_waiting(),
             }
             is_due |= self.commit().await?;
-            log.confirm(&self.stored);
+            log.confirm(&self.stored)?;
             let has_passed = |end: &str| self.upstream.has_passed(&self.position, end);
             let flushes: Vec<_> = lock(&self.source.flushes)
                 .extract_if(.., |(end, reply)| reply.is_closed() || has_passed(end))
@@ -329,96 +283,22 @@ impl Mirror {
             if is_outdated || self.tables.followed_keys().ne(keys.iter().copied()) {
                 return Ok(());
             }
-        }
-    }
-
-    /// Takes an event and those that are ready after it. Returns the one that interrupts them, if any.
-    fn take(
-        &mut self,
-        first: LogEvent,
-        log: &mut dyn Log,
-        keys: &[Key],
-    ) -> Result<Option<Interruption>> {
-        let (mut event, mut rows, mut bytes) = (first, 0, 0);
-        let key = |index: usize| {
-            keys.get(index)
-                .copied()
-                .ok_or_else(|| Error::Internal("the log names an unknown table".to_owned()))
-        };
-        loop {
-            match event {
-                LogEvent::Changes(table, changes) => {
-                    rows += changes.rows.num_rows();
-                    let key = key(table)?;
-                    match self.tables.generations.get(&key).map(|table| table.admit(changes)) {
-                        Some(Ok(changes)) => self.open.push(key, TableEvent::Changes(changes)),
-                        Some(Err(cause)) => {
-                            return Ok(Some(Interruption::Revised(
-                                key,
-                                Revision::Incompatible(cause.to_string()),
-                            )));
-                        }
-                        None => {}
-                    }
-                }
-                LogEvent::Truncation(table, id) => {
-                    self.open.push(key(table)?, TableEvent::Truncation(id));
-                }
-                LogEvent::Cascade(table, parents) => {
-                    return Ok(Some(Interruption::Cascade(key(table)?, parents)));
-                }
-                LogEvent::End { position, states } => {
-                    (self.position, self.is_connected) = (position, true);
-                    let now_ms = || Some(self.pipelines.node.clock.now_ms());
-                    *lock(&self.source.complete_until) = log.complete_until().or_else(now_ms);
-                    bytes += self.open.bytes;
-                    for (table, state) in states {
-                        self.tables
-                            .generations
-                            .entry(key(table)?)
-                            .and_modify(|it| it.set_connector_state(state));
-                    }
-                    if !self.end_transaction()? {
-                        return Ok(None);
-                    }
-                }
-                LogEvent::Revised(table, revision) => {
-                    return Ok(Some(Interruption::Revised(key(table)?, revision)));
+            if self.traffic.take_is_busy() {
+                let generations = &self.tables.generations;
+                let remote = RemoteLog::open(
+                    &self.record,
+                    &self.position,
+                    generations,
+                    &self.timeline,
+                    &clock,
+                );
+                if let Some(remote) = Box::pin(remote).await? {
+                    // The worker reads the open transaction again.
+                    self.open = OpenTransaction::default();
+                    log = Reader::Remote(Box::new(remote));
                 }
             }
-            let has_room = rows < COMMIT_ROWS && bytes + self.open.bytes <= held_bytes_max();
-            match has_room.then(|| log.next().now_or_never()).flatten() {
-                Some(next) => event = next?,
-                None => return Ok(None),
-            }
         }
-    }
-
-    /// Adds the open transaction to the next commit. Returns whether that may take further ones.
-    fn end_transaction(&mut self) -> Result<bool> {
-        let OpenTransaction { events, spilled, .. } = std::mem::take(&mut self.open);
-        let generations = &mut self.tables.generations;
-        for (key, event) in events {
-            generations.get_mut(&key).map_or(Ok(()), |table| table.note_misfits(&event, true))?;
-            self.events.last.entry(key).or_default().push(event);
-        }
-        if !spilled.is_empty() {
-            for (key, parts) in spilled {
-                generations.entry(key).and_modify(|table| table.add_spilled(parts));
-            }
-            return Ok(false);
-        }
-        // A history must have a row that one transaction adds and the next removes.
-        let mut changed = self.events.last.keys().filter_map(|key| generations.get(key));
-        Ok(!changed.any(|table| self.timeline.has_history(table.relation.url()))
-            || self.events.end_step())
-    }
-
-    /// Stops a generation before a transaction that is too large. The next copy has it.
-    async fn copy_instead(&mut self, key: Key) -> Result<()> {
-        self.commit().await?;
-        let cause = format!("a transaction has more than {TRANSACTION_MIB} MiB of changes");
-        self.tables.revise(key, Revision::Incompatible(cause)).await
     }
 
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
@@ -435,6 +315,7 @@ impl Mirror {
             .events
             .take_steps(generations, &self.timeline, &self.pipelines.node.connectors)
             .await?;
+        steps.append(&mut self.resolved);
         let mut has_news = steps.iter().flatten().any(|write| write.ends);
         for (key, generation) in &mut self.tables.generations {
             let (events, was_consistent) =
