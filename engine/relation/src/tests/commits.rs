@@ -56,7 +56,7 @@ async fn a_flush_that_loses_to_another_commit_leaves_no_visible_file() {
     assert!(!sink.commit_flush(&mut log, &flush, &ready, |_| false).await.unwrap());
     assert_eq!(globbed(&relation).await, 1);
     relation.clock.advance_to(HOUR_MS);
-    relation.table().compact().await.unwrap();
+    relation.table().sweep().await.unwrap();
     assert!(relation.names().await.iter().all(|name| !name.contains("w-0")));
 }
 
@@ -91,6 +91,7 @@ async fn the_files_before_foreign_commits_are_found_and_readable_for_the_grace_p
     assert_eq!(globbed(&relation).await, 1);
     let table = relation.table();
     table.compact().await.unwrap();
+    table.sweep().await.unwrap();
     for (foreign, expected) in [(0, &["1|a|1"][..]), (foreign, &["1|a|1", "2|a|2"][..])] {
         let files = table.files_before(foreign).await.unwrap().unwrap();
         assert_eq!(files.at, Timestamp(1));
@@ -100,7 +101,7 @@ async fn the_files_before_foreign_commits_are_found_and_readable_for_the_grace_p
     assert!(table.files_before(1).await.unwrap().is_none());
 
     relation.clock.advance_to(HOUR_MS);
-    table.compact().await.unwrap();
+    table.sweep().await.unwrap();
     let names = relation.names().await;
     assert_eq!(names.iter().filter(|name| name.contains(".parquet")).count(), 1, "{names:?}");
 }
