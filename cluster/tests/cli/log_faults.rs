@@ -53,6 +53,8 @@ async fn damage_is_told_where_it_is_read_and_the_rest_is_found() {
     let here = directory.path();
     let (_master, at) = master(here, &[]).await;
     let _worker = serving(here, &["worker", "--join", &at]).await;
+    // A recent line must not fall among the imported ones.
+    logs(here, &["--node", "m"], |stdout| stdout.contains("node joined")).await;
     import(here, "m", &old_lines(10_000)).await;
     let files =
         fs::read_dir(here.join("rainstorm-data/logs")).unwrap().map(|it| it.unwrap().path());
