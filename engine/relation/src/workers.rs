@@ -48,13 +48,13 @@ pub struct Conversation {
 /// The workers of a leader.
 #[async_trait]
 pub trait TaskWorkers: Debug + Send + Sync {
-    /// Returns how many there are.
+    /// Returns the number of workers.
     fn count(&self) -> usize;
 
-    /// Has one of them run an encoded task. Returns `None` if there is none, or the task has not succeeded there.
+    /// Runs an encoded task on a worker. Returns `None` if no worker is available, or the task fails.
     async fn call(&self, name: &'static str, task: Vec<u8>) -> Option<Bytes>;
 
-    /// Starts a conversation with one of them. Returns `None` if there is none.
+    /// Starts a conversation with a worker. Returns `None` if no worker is available.
     fn converse(self: Arc<Self>) -> Option<Conversation> {
         None
     }

@@ -23,8 +23,8 @@ const WINDOW: Duration = Duration::from_secs(2);
 /// How long the leader keeps a log that a worker has returned. Each further return doubles that, up to the limit.
 const FIRST_PAUSE: Duration = Duration::from_mins(1);
 const PAUSE_MAX: Duration = Duration::from_hours(1);
-/// The leader takes a log back from a worker that has been silent for this long.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The leader takes a log back from a worker that has sent no message for this long.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The extension of the storage with which tests lower the rows that make a log busy.
 #[derive(Debug, Clone, Copy)]
@@ -171,7 +171,7 @@ impl RemoteLog {
             let message = tokio::select! {
                 biased;
                 message = self.conversation.received.next() => message?,
-                () = self.clock.sleep_until(self.heard_at + SILENCE_MAX) => return None,
+                () = self.clock.sleep_until(self.heard_at + HEARTBEAT_TIMEOUT) => return None,
             };
             self.heard_at = self.clock.instant();
             if message.is_empty() {
