@@ -69,3 +69,5 @@ def test_each_alert_counts_once_although_a_worker_is_killed(rainstorm, page):  #
     finally:
         os.killpg(shell.pid, signal.SIGKILL)
         shell.communicate()
+        for log in directory.glob("*.log"):
+            print(f"{log.name}:\n{log.read_text()[-6000:]}")

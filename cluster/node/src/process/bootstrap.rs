@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use rainstorm_base::data_directory::DataDirectory;
 use rainstorm_core::Error;
 use rainstorm_macros::boxed;
 use rainstorm_net::dial::{self, Caller};
@@ -23,7 +22,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::formats;
 use super::server::Listeners;
-use super::storage::found_cluster;
+use super::storage::{found_cluster, open_directory};
 use crate::config::{ClientAccess, Config};
 use crate::error::StartError;
 
@@ -41,7 +40,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 #[boxed]
 pub async fn bootstrap(config: &Config, access: &ClientAccess) -> Result<(), StartError> {
     formats::check(&config.data)?;
-    let mut data = DataDirectory::open(&config.data)?;
+    let mut data = open_directory(config).await?;
     let files = fs::Config::of(&data, Arc::clone(&config.clock));
     let has_log = || StoredLog::open_or_join(&files).map(|log| !log.is_blank());
     if data.identity().cluster_id.is_some() || (StoredLog::exists(&files) && has_log()?) {

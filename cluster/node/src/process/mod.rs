@@ -149,7 +149,7 @@ impl Node {
     ) -> Result<(Self, Monitor), StartError> {
         register_connectors();
         formats::check(&config.data)?;
-        let mut data = DataDirectory::open(&config.data)?;
+        let mut data = storage::open_directory(&config).await?;
         let stored = config.master.then(|| open_raft_log(&mut data, &config)).transpose()?;
         // A master resumes the cluster of its data directory without waiting for other nodes.
         let belongs = config.master && data.identity().cluster_id.is_some();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStore;
-use rainstorm_base::data_directory::DataDirectory;
+use rainstorm_base::data_directory::{DataDirectory, IdentityError};
 use rainstorm_net::route::Route;
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{DescribeRequest, RemoveRequest};
@@ -176,5 +176,21 @@ pub(super) fn store(own: Option<&Sdfs>, leader: &Route, chunks: &Chunks) -> Arc<
             Arc::new(RoutedStore::new(own, remote, files.lead()))
         }
         None => Arc::new(remote),
+    }
+}
+
+/// Opens the node's data directory. A process that has just been killed holds its lock for a moment, so this waits
+/// for the lock.
+pub(super) async fn open_directory(config: &Config) -> Result<DataDirectory, IdentityError> {
+    const PATIENCE: Duration = Duration::from_secs(2);
+    const PAUSE: Duration = Duration::from_millis(50);
+    let deadline = config.clock.instant() + PATIENCE;
+    loop {
+        match DataDirectory::open(&config.data) {
+            Err(IdentityError::InUse { .. }) if config.clock.instant() < deadline => {
+                config.clock.sleep(PAUSE).await;
+            }
+            opened => return opened,
+        }
     }
 }
