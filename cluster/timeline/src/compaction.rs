@@ -50,7 +50,9 @@ impl Compactions {
         });
         let relation = due.min_by_key(|relation| relation.second_round)?;
         let is_first = std::mem::take(&mut relation.needs_compaction);
-        let has_more_to_delete = is_first || relation.has_outdated_lease();
+        let has_more_to_delete = is_first
+            || relation.has_outdated_lease()
+            || timeline.followers.lease_all_files_of(&relation.handle.url);
         relation.second_round = has_more_to_delete.then_some(now + SECOND_ROUND);
         Some(Arc::clone(&relation.handle))
     }

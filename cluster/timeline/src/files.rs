@@ -1,7 +1,6 @@
 //! Keeps a relation in step with its files: lists them, writes its changes to them, and absorbs the
 //! commits that others have made in them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use rainstorm_builtin::http::StoredLog;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::{Error, Result};
 use rainstorm_macros::boxed;
-use rainstorm_relation::{Change, Difference, Files, Part, StoredTable};
+use rainstorm_relation::{Change, Difference, Files, Leased, Part, StoredTable};
 use rainstorm_sdfs::{is_using_reserve, using_reserve};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 
@@ -270,10 +269,13 @@ impl Timeline {
         Ok(())
     }
 
-    /// Returns the names of the files of a relation that snapshots in use have.
-    pub(crate) fn leased_files(&self, url: &str) -> BTreeSet<String> {
+    /// Returns the files of a relation that snapshots in use have, and that restored jobs may read.
+    pub(crate) fn leased_files(&self, url: &str) -> Leased {
+        if self.followers.lease_all_files_of(url) {
+            return Leased::All;
+        }
         let lists: Vec<_> = self.with(url, |known| known.leased().collect()).unwrap_or_default();
-        lists.iter().flat_map(|files| files.names()).map(str::to_owned).collect()
+        Leased::Files(lists.iter().flat_map(|files| files.names()).map(str::to_owned).collect())
     }
 
     /// Returns the definitions of the relations that it has.

@@ -6,13 +6,13 @@ use object_store::ObjectStore;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_macros::boxed;
-use rainstorm_relation::{TaskWorkers, WorkerLink};
+use rainstorm_relation::{Leased, TaskWorkers, WorkerLink};
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::log::superseded;
-use crate::timeline::{Followers, Timeline};
+use crate::timeline::{ANY_RELATION, Followers, Timeline};
 
 /// The timeline of one term of a leader, which may not be open yet.
 pub struct Opener {
@@ -93,6 +93,21 @@ impl Opener {
     /// A job that follows the files needs that.
     pub fn follow_files(&self, url: &str) -> Arc<()> {
         self.followers.files.add(url)
+    }
+
+    /// Keeps the replaced files of a relation, or of all relations, for as long as the result is kept. A restored
+    /// job needs that, because only its checkpoint names its files.
+    pub fn lease_all_files(&self, url: Option<&str>) -> Arc<()> {
+        self.followers.leases.add(url.unwrap_or(ANY_RELATION))
+    }
+
+    /// Returns the files of a relation that readers need.
+    pub(crate) fn leased_files(&self, url: &str) -> Leased {
+        match self.timeline.get() {
+            Some(timeline) => timeline.leased_files(url),
+            None if self.followers.lease_all_files_of(url) => Leased::All,
+            None => Leased::default(),
+        }
     }
 
     /// Marks a cursor as that of a running job, for as long as the result is kept.

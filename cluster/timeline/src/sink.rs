@@ -55,8 +55,8 @@ impl Table {
     fn leases(&self) -> FileLeases {
         let table = self.clone();
         FileLeases(Arc::new(move || {
-            let timeline = table.opener.if_open().filter(|_| !is_using_reserve());
-            timeline.map(|open| open.leased_files(table.definition.url())).unwrap_or_default()
+            let leased = || table.opener.leased_files(table.definition.url());
+            (!is_using_reserve()).then(leased).unwrap_or_default()
         }))
     }
 

@@ -130,6 +130,7 @@ impl Timeline {
         let reads_old = |at| new.stored.predecessor_at(at).is_some_and(|it| it.url == url);
         old.followers.values().any(|follower| follower.is_eager)
             || old.leased().next().is_some()
+            || self.followers.lease_all_files_of(url)
             || !old.stored.cursors.is_empty()
             || state.readers(new.id).into_iter().any(|(_, at)| reads_old(at))
             || self.versions(state, new).iter().any(|version| version.relation.id == old.id)

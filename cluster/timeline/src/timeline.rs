@@ -87,6 +87,19 @@ pub(crate) struct Followers {
     pub(crate) files: Tokens,
     /// The names of their cursors.
     pub(crate) cursors: Tokens,
+    /// The URLs of the relations whose replaced files they may read, or [`ANY_RELATION`].
+    pub(crate) leases: Tokens,
+}
+
+/// Stands for the URLs of all relations.
+pub(crate) const ANY_RELATION: &str = "*";
+
+impl Followers {
+    /// Returns whether a job may read any replaced file of a relation.
+    pub(crate) fn lease_all_files_of(&self, url: &str) -> bool {
+        let leased = self.leases.names();
+        leased.contains(url) || leased.contains(ANY_RELATION)
+    }
 }
 
 /// A set of names, each of which lasts while somebody holds its token.

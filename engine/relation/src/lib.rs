@@ -38,7 +38,7 @@ mod versions;
 mod workers;
 mod writer;
 
-pub use rainstorm_table::leases::FileLeases;
+pub use rainstorm_table::leases::{FileLeases, Leased};
 
 pub use self::change::{Change, net};
 pub use self::client::{Reply, Request, TimelineClient, TimelineLink};

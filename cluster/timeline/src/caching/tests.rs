@@ -20,6 +20,7 @@ use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::connector::{ConnectorContext, Read, TableOptions};
 use rainstorm_core::memory::Reservation;
 use rainstorm_core::storage::Storage;
+use rainstorm_relation::Leased;
 use rainstorm_relation::{Part, PartWriter, Snapshot, net};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -360,9 +361,16 @@ async fn a_snapshot_in_use_leases_its_files() {
     let held = timeline.latest(url).unwrap();
     leader.write(&table, changes_of(&[], &rows[2..])).await;
     timeline.flush(&table).await.unwrap();
-    let names: Vec<_> = held.files.names().map(str::to_owned).collect();
-    assert_eq!(Vec::from_iter(timeline.leased_files(url)), names);
+    let names: std::collections::BTreeSet<_> = held.files.names().map(str::to_owned).collect();
     assert_eq!(names.len(), 1);
+    assert_eq!(timeline.leased_files(url), Leased::Files(names));
     drop(held);
-    assert!(timeline.leased_files(url).is_empty());
+    assert_eq!(timeline.leased_files(url), Leased::default());
+
+    for leased in [url, crate::timeline::ANY_RELATION] {
+        let restored_job = timeline.followers.leases.add(leased);
+        assert_eq!(timeline.leased_files(url), Leased::All);
+        drop(restored_job);
+        assert_eq!(timeline.leased_files(url), Leased::default());
+    }
 }

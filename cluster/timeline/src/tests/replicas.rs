@@ -86,8 +86,8 @@ async fn a_replica_has_the_rows_of_its_last_update_and_leases_their_files() {
     replica.apply(sent(&mut feed));
     feed.release(&replica.take_released());
     assert!(replica.timeline.follow(table, false).await.is_err());
-    assert!(!leader.leased_files(url).is_empty());
+    assert_ne!(leader.leased_files(url), rainstorm_relation::Leased::default());
     drop(held);
     feed.release(&replica.take_released());
-    assert!(leader.leased_files(url).is_empty());
+    assert_eq!(leader.leased_files(url), rainstorm_relation::Leased::default());
 }

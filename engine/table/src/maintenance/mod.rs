@@ -31,7 +31,7 @@ use super::commit::record::Reason;
 use super::commit::snapshot::{Edit, Snapshot};
 use super::compaction::keyed::{FileSource, KeyedRequest, KeyedTable};
 use super::compaction::{self, Policy, Request};
-use super::leases::FileLeases;
+use super::leases::{FileLeases, Leased};
 use super::options::Options;
 use super::retained_checkpoints::WriterCheckpoints;
 use super::retention::Retention;
@@ -174,8 +174,9 @@ impl Maintainer {
     /// Deletes the files whose grace period and leases have ended, and the records that nothing needs.
     async fn sweep(&self, snapshot: &mut Snapshot) -> Result<()> {
         let leases = self.context.storage.extension::<FileLeases>();
-        let leased = leases.map(|leases| leases.0()).unwrap_or_default();
-        snapshot.sweep_except(&leased, self.settings.grace_period, self.now_ms()).await?;
+        if let Leased::Files(leased) = leases.map(|leases| leases.0()).unwrap_or_default() {
+            snapshot.sweep_except(&leased, self.settings.grace_period, self.now_ms()).await?;
+        }
         losses::prune(snapshot.root()).await
     }
 

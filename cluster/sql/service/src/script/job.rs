@@ -53,8 +53,7 @@ impl ScriptRun {
     ) -> Result<StartedJob, Stop> {
         self.scripts.check_no_unique_sink(&plan.graph).boxed().await?;
         let is_restored = self.restored.contains_key(&number);
-        let (read, mut followed) =
-            self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
+        let (read, mut followed) = self.prepare_job(&mut plan, is_restored, events).boxed().await?;
         let leased = plan.bounded.then_some(read);
         followed.extend(self.open_cursors(number, &mut plan).boxed().await?);
         for warning in &plan.warnings {
@@ -70,6 +69,11 @@ impl ScriptRun {
             job.warn(warning);
         }
         let job = CancelledWithScript(job);
+        let pool = job.0.pool();
+        // A client that stays is told while it waits.
+        if self.detached && !pool.is_default() && !self.scripts.runner.has_workers_in(&pool) {
+            send(events, Event::Warning(pool.awaited())).await?;
+        }
         let job_id = job.0.id.as_str().to_owned();
         let restored = if is_durable(&plan) { number } else { 0 };
         let started = JobStarted { job_id, bounded: plan.bounded, ..self.job_started(restored) };

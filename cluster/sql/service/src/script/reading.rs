@@ -10,11 +10,12 @@ use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
 use rainstorm_core::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_core::connector::{ConnectorContext, view_errors};
-use rainstorm_core::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
+use rainstorm_core::graph::{BatchQuery, SinkTarget, SourceSpec};
 use rainstorm_core::time::{ClockRef, Instant};
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::MONITOR_INTERVAL;
 use rainstorm_planner::settings::ReadSettings;
+use rainstorm_planner::steps::JobPlan;
 use rainstorm_planner::users::Role;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_relation::{Snapshot, StatementRows};
@@ -342,10 +343,11 @@ impl ScriptRun {
     /// must hold while it follows the files of others.
     pub(super) async fn prepare_job(
         &self,
-        graph: &mut JobGraph,
+        plan: &mut JobPlan,
         is_restored: bool,
         events: &Events,
     ) -> Result<(Read, Vec<Arc<()>>), Stop> {
+        let graph = &mut plan.graph;
         let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let tables =
             |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
@@ -353,10 +355,12 @@ impl ScriptRun {
         scans.retain(|scan| !ManagedScan::follows_timeline(&scan.options));
         let timeline = self.scripts.runner.timeline();
         let followed = scans.iter().filter(|scan| scan.options.contains_key(MONITOR_INTERVAL));
-        let tokens =
+        let mut tokens: Vec<_> =
             followed.filter_map(directory_of).map(|url| timeline.follow_files(url)).collect();
         if is_restored {
             // Its checkpoint names its files.
+            let inputs = scans.iter().filter(|_| plan.bounded).filter_map(directory_of);
+            tokens.extend(inputs.map(|url| timeline.lease_all_files(Some(url))));
             self.scripts.relations.flush_paths(&scans).await?;
             return Ok((Read::default(), tokens));
         }

@@ -20,7 +20,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// Resumes every submitted script. It keeps trying until the term ends.
+///
+/// The leases of the former leader are unknown, so no replaced file is deleted until each script has had an attempt.
 pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
+    let lease = scripts.runner.timeline().lease_all_files(None);
     let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
     let names = loop {
         match scripts.node.job_records().names().await {
@@ -29,11 +32,15 @@ pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
         }
         scripts.node.clock.sleep(backoff.next_delay()).await;
     };
-    join_all(names.iter().map(|name| resume_or_suspend(&scripts, name))).await;
+    let resume = |name| resume_or_suspend(&scripts, name, Arc::clone(&lease));
+    let resumed = join_all(names.iter().map(String::as_str).map(resume));
+    drop(lease);
+    resumed.await;
 }
 
 /// Starts a script. If it cannot be read, planned or admitted, it is suspended and tried again.
-async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
+async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str, lease: Arc<()>) {
+    let mut lease = Some(lease);
     let (mut backoff, mut last_error) = (Backoff::new(PAUSE, PAUSE_MAX), String::new());
     let start = || async {
         match scripts.pipelines.adopt_view_job(name).await {
@@ -47,6 +54,7 @@ async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
         }
     };
     while let Err(error) = start().await {
+        drop(lease.take());
         let error = error.to_string();
         if error != last_error {
             tracing::error!(job_id = name, error, "a submitted script is suspended");
