@@ -50,6 +50,24 @@ def test_a_worker_loads_a_copy_and_the_leader_reports_its_faults(rainstorm):
         assert connection.execute("SELECT COUNT(DISTINCT id) FROM u").fetchone() == (ROWS,)
 
 
+def test_a_worker_decodes_a_post_to_an_ordinary_table(rainstorm):
+    Database(rainstorm)
+    api = Api.of(rainstorm, "m1")
+    api.sql("""CREATE TABLE t (n BIGINT PRIMARY KEY CHECK (n < 900000), s STRING DEFAULT 'none',
+        tags ARRAY<INT>, paid BOOLEAN)""")
+    first = json_lines(range(ROWS)) + '{"n": -1, "s": null, "tags": [1], "paid": "yes", "m": 1}'
+    reply = result(api.post("t", first, "k"))
+    assert (reply["rows"], reply["ignored_keys"]) == (ROWS + 1, ["m"])
+    assert finished_tasks(rainstorm, "posted load") == 1
+    assert result(api.post("t", first, "k"))["repeated"]
+    new = json_lines(range(ROWS, 2 * ROWS))
+    for last in ('{"n": 5}', '{"n": 900000}', '{"n": "x"}'):
+        assert refusal(api.post("t", new + last))[1] == "malformed_row"
+    assert api.sql("SELECT COUNT(*) AS total, COUNT(s) AS texts, COUNT(paid) AS paid FROM t") == [
+        [ROWS + 1, ROWS, 1]
+    ]
+
+
 def test_large_posts_to_all_masters_are_stored_once_and_their_times_rise(rainstorm):
     database = Database(rainstorm, masters=3)
     faults = Faults(database, 0)

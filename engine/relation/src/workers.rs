@@ -23,6 +23,11 @@ pub trait WorkerTask: Serialize + DeserializeOwned + Send + 'static {
     /// The result for the leader.
     type Output: Serialize + DeserializeOwned;
 
+    /// Returns the field that travels as raw bytes behind the JSON of the others, if there is one.
+    fn attachment(&mut self) -> Option<&mut Bytes> {
+        None
+    }
+
     /// Does the work in this process.
     fn run(self, context: ConnectorContext) -> BoxFuture<'static, Result<Self::Output>>;
 }
@@ -31,9 +36,17 @@ pub trait WorkerTask: Serialize + DeserializeOwned + Send + 'static {
 ///
 /// # Errors
 /// If the task fails.
-pub async fn run_encoded<T: WorkerTask>(task: &[u8], context: ConnectorContext) -> Result<Vec<u8>> {
+pub async fn run_encoded<T: WorkerTask>(
+    encoded: Bytes,
+    context: ConnectorContext,
+) -> Result<Vec<u8>> {
     let failed = |error| Error::Internal(format!("task '{}': {error}", T::NAME));
-    let task: T = serde_json::from_slice(task).map_err(failed)?;
+    let mut values = serde_json::Deserializer::from_slice(&encoded).into_iter();
+    let task = values.next().ok_or_else(|| Error::Internal("a task is empty".to_owned()))?;
+    let mut task: T = task.map_err(failed)?;
+    if let Some(attachment) = task.attachment() {
+        *attachment = encoded.slice(values.byte_offset()..);
+    }
     serde_json::to_vec(&task.run(context).await?).map_err(failed)
 }
 
@@ -62,8 +75,12 @@ pub trait TaskWorkers: Debug + Send + Sync {
 
 impl dyn TaskWorkers {
     /// Has a worker run a task. Returns `None` if the leader must do the work.
-    pub async fn run<T: WorkerTask>(&self, task: T) -> Option<T::Output> {
-        let encoded = spawn_blocking(&Handle::current(), move || serde_json::to_vec(&task));
+    pub async fn run<T: WorkerTask>(&self, mut task: T) -> Option<T::Output> {
+        let encoded = spawn_blocking(&Handle::current(), move || {
+            let mut encoded = serde_json::to_vec(&task)?;
+            encoded.extend_from_slice(task.attachment().map_or(&[], |bytes| bytes));
+            serde_json::Result::Ok(encoded)
+        });
         let task = encoded.await.ok()?.ok()?;
         serde_json::from_slice(&self.call(T::NAME, task).await?).ok()
     }

@@ -8,6 +8,7 @@ use rainstorm_queries::TaskRunner;
 use rainstorm_relation::{MaintenanceTask, WorkerTask as _, run_encoded};
 use rainstorm_timeline::KeyCheck;
 
+use crate::ingest::PostedLoad;
 use crate::ingest::log::LogFlush;
 use crate::script::sources::log_worker;
 use crate::script::sources::ranges::RangeCopy;
@@ -23,11 +24,12 @@ fn run(
 ) -> BoxFuture<'static, Result<Vec<u8>>> {
     Box::pin(async move {
         match &*name {
-            MaintenanceTask::NAME => run_encoded::<MaintenanceTask>(&task, context).await,
-            KeyCheck::NAME => run_encoded::<KeyCheck>(&task, context).await,
-            Load::NAME => run_encoded::<Load>(&task, context).await,
-            LogFlush::NAME => run_encoded::<LogFlush>(&task, context).await,
-            RangeCopy::NAME => run_encoded::<RangeCopy>(&task, context).await,
+            MaintenanceTask::NAME => run_encoded::<MaintenanceTask>(task, context).await,
+            KeyCheck::NAME => run_encoded::<KeyCheck>(task, context).await,
+            Load::NAME => run_encoded::<Load>(task, context).await,
+            PostedLoad::NAME => run_encoded::<PostedLoad>(task, context).await,
+            LogFlush::NAME => run_encoded::<LogFlush>(task, context).await,
+            RangeCopy::NAME => run_encoded::<RangeCopy>(task, context).await,
             _ => Err(Error::Internal(format!("there is no task '{name}'"))),
         }
     })

@@ -33,7 +33,8 @@ impl TaskWorkers for Worker {
         let is_flush = matches!(serde_json::from_slice(&task), Ok(MaintenanceTask::Flush(_)));
         self.flushes.fetch_add(usize::from(is_flush), Relaxed);
         self.commits.then_some(())?;
-        let output = run_encoded::<MaintenanceTask>(&task, self.context.clone()).await.unwrap();
+        let output =
+            run_encoded::<MaintenanceTask>(task.into(), self.context.clone()).await.unwrap();
         self.replies.then(|| output.into())
     }
 }

@@ -39,6 +39,7 @@ use tokio::sync::{Notify, Semaphore};
 use self::log::{Log, Shared};
 use self::queue::LogQueue;
 use self::readers::Readers;
+pub(crate) use self::table::PostedLoad;
 use crate::own_thread::on_own_thread;
 use crate::planning::ScriptPlanner;
 use crate::script::Scripts;
@@ -143,22 +144,12 @@ impl Ingest {
         let append = Append { rows: body.rows.clone(), key };
         let limit = settings.size_limit;
         let (outcome, at) = self.queue(&table.name, &settings.url).append(settings, append).await?;
-        Self::reply(&table.name, limit, body, outcome, at)
+        let Body { ignored_keys, warnings, .. } = body;
+        let reply = Self::confirmation(&table.name, limit, outcome, at)?;
+        Ok(AppendReply { ignored_keys, warnings, ..reply })
     }
 
     /// Describes the outcome of a request for a table, whose log has the size `limit`.
-    fn reply(
-        name: &str,
-        limit: u64,
-        body: Body,
-        outcome: Outcome,
-        at: Timestamp,
-    ) -> Result<AppendReply, Refused> {
-        let Body { ignored_keys, warnings, .. } = body;
-        Ok(AppendReply { ignored_keys, warnings, ..Self::confirmation(name, limit, outcome, at)? })
-    }
-
-    /// Like [`reply`](Self::reply), without the remarks on the body.
     fn confirmation(
         name: &str,
         limit: u64,
@@ -250,18 +241,24 @@ pub(crate) async fn decode<F: Future<Output = Result<Body, BodyError>> + Send + 
     request: AppendRequest,
     read: impl FnOnce(Option<BodyFormat>, Bytes) -> F + Send + 'static,
 ) -> Result<Result<(Body, Option<IdempotencyKey>), BodyError>, Error> {
-    let format = match request.format() {
+    on_own_thread(async move {
+        let key = key_of(&request);
+        Ok(read(format_of(&request), request.body).await.map(|body| (body, key)))
+    })
+    .await
+}
+
+fn format_of(request: &AppendRequest) -> Option<BodyFormat> {
+    match request.format() {
         WireFormat::Unspecified => None,
         WireFormat::Json => Some(BodyFormat::Json),
         WireFormat::Csv => Some(BodyFormat::Csv),
-    };
-    let AppendRequest { body, idempotency_key, .. } = request;
-    on_own_thread(async move {
-        let key = idempotency_key
-            .map(|key| IdempotencyKey { key: hash(key.as_bytes()), body: hash(&body) as u64 });
-        Ok(read(format, body).await.map(|body| (body, key)))
-    })
-    .await
+    }
+}
+
+fn key_of(request: &AppendRequest) -> Option<IdempotencyKey> {
+    let key = hash(request.idempotency_key.as_ref()?.as_bytes());
+    Some(IdempotencyKey { key, body: hash(&request.body) as u64 })
 }
 
 /// Returns the first half of a SHA-256 hash. Logs store it, so it must not change.

@@ -4,13 +4,14 @@
 //! for each request. One record of the timeline commits the table's rows and the key.
 
 mod body;
+mod on_worker;
 mod values;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{Array as _, ArrayRef, Int64Array, RecordBatch};
-use rainstorm_builtin::http::{Append, DIRECTORY, IdempotencyKey, LogSettings, Outcome};
+use rainstorm_builtin::http::{Append, Body, DIRECTORY, IdempotencyKey, LogSettings, Outcome};
 use rainstorm_catalog::{Catalog, Identity, Namespace, TableDefinition, TableKind};
 use rainstorm_core::Error;
 use rainstorm_core::semantics::Dialect;
@@ -19,11 +20,14 @@ use rainstorm_proto::session::{AppendReply, AppendRequest};
 use rainstorm_timeline::Timestamp;
 
 use self::body::not_converted;
+use self::on_worker::LoadedBody;
+pub(crate) use self::on_worker::PostedLoad;
 use super::log::Log;
-use super::{Ingest, Refused, hash, refused};
+use super::{Ingest, Refused, format_of, hash, key_of, refused};
 use crate::events::Stop;
+use crate::own_thread::on_own_thread;
 use crate::script::Scripts;
-use crate::script::write::Posted;
+use crate::script::write::{Posted, PostedRows, Poster};
 use crate::sql_state;
 
 /// The beginning of the name of a key log. The id of its table follows, because ALTER TABLE may change
@@ -64,13 +68,10 @@ impl Ingest {
             );
             refused(Refusal::WrongKind, message)
         })?;
-        let user = request.user.clone();
-        let definition = Arc::clone(&table);
-        let read = move |format, bytes| body::read(definition, dialect, format, bytes);
-        let (body, key) = self.decode(request, read).await?;
-        check_identities(&table, &body.rows)?;
-        let rows = body.rows.clone();
-        let posted = Posted { table, rows, user, dialect, receipt: None };
+        let poster = Poster { table, user: request.user.clone(), dialect };
+        let ReadBody { rows, key, remarks } = self.read_for(&poster, request, &scripts).await?;
+        let count = rows.count();
+        let posted = Posted { poster, rows, receipt: None };
         let (outcome, at) = if let Some(key) = key {
             let log = self.queue(&name, &settings.url).log;
             let lock = key.key ^ hash(settings.url.as_bytes());
@@ -83,10 +84,46 @@ impl Ingest {
             task.await.map_err(|error| Error::Internal(error.to_string()))??
         } else {
             let at = Box::pin(scripts.insert_posted(posted)).await?;
-            (Outcome::Stored(body.rows.num_rows() as u64), at)
+            (Outcome::Stored(count), at)
         };
-        Self::reply(&name, KEY_LOG_BYTES, body, outcome, at)
+        let Remarks { ignored_keys, warnings } = remarks;
+        let reply = Self::confirmation(&name, KEY_LOG_BYTES, outcome, at)?;
+        Ok(AppendReply { ignored_keys, warnings, ..reply })
     }
+
+    /// Reads the body of a request, on a worker if it is large.
+    async fn read_for(
+        &self,
+        poster: &Poster,
+        request: AppendRequest,
+        scripts: &Arc<Scripts>,
+    ) -> Result<ReadBody, Refused> {
+        let loaded = on_worker::load(scripts, poster, format_of(&request), &request.body);
+        if let Some(LoadedBody { rows, ignored_keys, warnings }) = Box::pin(loaded).await {
+            let key = on_own_thread(async move { Ok::<_, Error>(key_of(&request)) }).await?;
+            let remarks = Remarks { ignored_keys, warnings };
+            return Ok(ReadBody { rows: PostedRows::Loaded(rows), key, remarks });
+        }
+        let table = Arc::clone(&poster.table);
+        let dialect = poster.dialect;
+        let read = move |format, bytes| body::read(table, dialect, format, bytes);
+        let (Body { rows, ignored_keys, warnings, .. }, key) = self.decode(request, read).await?;
+        check_identities(&poster.table, &rows)?;
+        let remarks = Remarks { ignored_keys, warnings };
+        Ok(ReadBody { rows: PostedRows::Decoded(rows), key, remarks })
+    }
+}
+
+struct ReadBody {
+    rows: PostedRows,
+    key: Option<IdempotencyKey>,
+    remarks: Remarks,
+}
+
+/// What the sender of a body should know.
+struct Remarks {
+    ignored_keys: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// Inserts rows, unless the key log has their key.
@@ -97,9 +134,9 @@ async fn insert_once(
     settings: &LogSettings,
     key: IdempotencyKey,
 ) -> Result<(Outcome, Timestamp), Refused> {
-    let count = posted.rows.num_rows();
+    let count = posted.rows.count();
     // A request without rows does not use up its key.
-    let column: ArrayRef = Arc::new(Int64Array::from_value(count as i64, count.min(1)));
+    let column: ArrayRef = Arc::new(Int64Array::from_value(count as i64, usize::from(count > 0)));
     let rows = RecordBatch::try_from_iter([("rows", column)]).map_err(not_converted)?;
     let prepared = log.prepare(settings, Append { rows, key: Some(key) }).await?;
     let outcome = match &prepared.admitted.outcomes[0] {
@@ -107,9 +144,9 @@ async fn insert_once(
             posted.receipt = Some((settings.url.clone(), prepared.write.clone()));
             let at = Box::pin(scripts.insert_posted(posted)).await?;
             log.note_committed(&prepared.admitted, at).await;
-            return Ok((Outcome::Stored(count as u64), at));
+            return Ok((Outcome::Stored(count), at));
         }
-        Outcome::Repeated(_) => Outcome::Repeated(count as u64),
+        Outcome::Repeated(_) => Outcome::Repeated(count),
         other => other.clone(),
     };
     Ok((outcome, scripts.timeline().await?.now()))

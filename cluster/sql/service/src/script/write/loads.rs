@@ -1,14 +1,15 @@
-//! Has a worker turn the file of a large COPY … FROM STDIN into the parts of its table.
+//! Has a worker turn the rows of a large COPY … FROM STDIN or POST into the parts of their table.
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use prost::Message as _;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::codec::{self, decode_expression, decode_query, encode_expression};
-use rainstorm_planner::write::{WriteKind, WritePlan};
+use rainstorm_planner::write::{Transient, WriteKind, WritePlan};
 use rainstorm_queries::encode_for_workers;
 use rainstorm_relation::{Part, WorkerTask};
 use rainstorm_runtime::batch_query::tables_of;
@@ -21,7 +22,7 @@ use super::queries::{HeldRows, Queries};
 /// The directory in SDFS that holds the rows of a large COPY … FROM STDIN until they are complete.
 pub const STAGED_DIRECTORY: &str = "tables/copy-from-stdin";
 
-/// The INSERT of a staged file.
+/// The INSERT of a staged file or of posted rows.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Load {
     table: Arc<Definition>,
@@ -38,7 +39,13 @@ pub(crate) struct Loaded {
     added: Vec<Part>,
     written: WrittenRows,
     bytes: usize,
-    count: u64,
+    pub(crate) count: u64,
+}
+
+impl From<Loaded> for Collected {
+    fn from(Loaded { added, written, bytes, count }: Loaded) -> Self {
+        Self { removed: Vec::new(), added, written, bytes, count, affected: HeldRows::default() }
+    }
 }
 
 /// Collects the rows of a statement on a worker. Returns `None` if the leader must collect them.
@@ -48,17 +55,15 @@ pub(super) async fn collect_on_worker(
     context: &ConnectorContext,
 ) -> Option<Collected> {
     let workers = timeline.workers()?;
-    let Loaded { added, written, bytes, count } = workers.run(Load::of(plan, context)?).await?;
-    let affected = HeldRows::default();
-    Some(Collected { removed: Vec::new(), added, written, bytes, count, affected })
+    let [scan] = &tables_of(plan.source.as_ref()?)[..] else { return None };
+    scan.options.get("path")?.strip_prefix("sdfs:///")?.strip_prefix(STAGED_DIRECTORY)?;
+    Some(workers.run(Load::of(plan, context)?).await?.into())
 }
 
 impl Load {
-    fn of(plan: &WritePlan, context: &ConnectorContext) -> Option<Self> {
+    pub(super) fn of(plan: &WritePlan, context: &ConnectorContext) -> Option<Self> {
         let is_plain = plan.kind == WriteKind::Insert && plan.returning.is_none();
         let source = plan.source.as_ref().filter(|_| is_plain)?;
-        let [scan] = &tables_of(source)[..] else { return None };
-        scan.options.get("path")?.strip_prefix("sdfs:///")?.strip_prefix(STAGED_DIRECTORY)?;
         let query = encode_for_workers(source, context, &codec::functions(&context.clock)).ok()?;
         let checks = plan.checks.iter().map(|(_, check)| encode_expression(check).map(Vec::from));
         Some(Self {
@@ -72,7 +77,11 @@ impl Load {
         })
     }
 
-    async fn collect(self, context: ConnectorContext) -> Result<Loaded> {
+    pub(crate) async fn collect(
+        self,
+        posted: &[RecordBatch],
+        context: ConnectorContext,
+    ) -> Result<Loaded> {
         let functions = codec::functions(&context.clock);
         let query = rainstorm_proto::graph::Query::decode(&*self.query);
         let query = query.map_err(|error| Error::Internal(error.to_string()))?;
@@ -85,7 +94,7 @@ impl Load {
             plan.checks.push((String::new(), check));
         }
         let queries = Queries::new(context, plan.memory_budget_bytes);
-        let mut source = queries.run(&query, &[]).await?;
+        let mut source = queries.run(&query, &[(Transient::Proposed, posted)]).await?;
         let mut changes = Changes::new(&plan, &queries);
         while let Some(rows) = source.try_next().await? {
             let refused =
@@ -104,6 +113,6 @@ impl WorkerTask for Load {
     type Output = Loaded;
 
     fn run(self, context: ConnectorContext) -> BoxFuture<'static, Result<Loaded>> {
-        Box::pin(self.collect(context))
+        Box::pin(self.collect(&[], context))
     }
 }

@@ -61,7 +61,7 @@ use self::changes::Collected;
 pub(in crate::script) use self::duplicates::Duplicates;
 pub(in crate::script) use self::errors::commit_failed;
 pub(crate) use self::locks::KeyLocks;
-pub(crate) use self::posted::Posted;
+pub(crate) use self::posted::{Posted, PostedRows, Poster};
 use self::queries::job_rows;
 pub(in crate::script) use self::sequences::Position;
 use self::sequences::Sequences;

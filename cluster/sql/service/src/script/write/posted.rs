@@ -17,6 +17,7 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::{Timestamp, Write};
 use tokio::sync::mpsc;
 
+use super::loads::{Load, Loaded};
 use super::writer::offload;
 use crate::dialects::DIALECT;
 use crate::events::{Events, Stop, with_state};
@@ -33,21 +34,41 @@ pub(super) const PLANNINGS_MAX: usize = 2;
 /// How long a request may take before its commit. The HTTP API waits a little longer.
 const TIMEOUT: Duration = Duration::from_secs(50);
 
-/// The rows of a request.
-pub(crate) struct Posted {
-    /// The definition with which they were decoded.
+/// The sender and the table of a request.
+pub(crate) struct Poster {
+    /// The definition with which the rows are decoded.
     pub(crate) table: Arc<TableDefinition>,
-    /// The rows, in the form that [`POSTED_ROWS`] describes.
-    pub(crate) rows: RecordBatch,
     /// The identity of the sender. Without one, it has the rights of an admin.
     pub(crate) user: Option<String>,
     /// The dialect in which values are assigned to columns.
     pub(crate) dialect: Dialect,
+}
+
+pub(crate) enum PostedRows {
+    /// In the form that [`POSTED_ROWS`] describes.
+    Decoded(RecordBatch),
+    /// Written by a worker.
+    Loaded(Loaded),
+}
+
+impl PostedRows {
+    pub(crate) fn count(&self) -> u64 {
+        match self {
+            Self::Decoded(rows) => rows.num_rows() as u64,
+            Self::Loaded(loaded) => loaded.count,
+        }
+    }
+}
+
+/// A request whose body has been read.
+pub(crate) struct Posted {
+    pub(crate) poster: Poster,
+    pub(crate) rows: PostedRows,
     /// The URL of a log, and its change that records the request's idempotency key.
     pub(crate) receipt: Option<(String, Write)>,
 }
 
-impl Posted {
+impl Poster {
     /// Returns the script that inserts the rows into the table with this schema and name.
     fn request(&self, name: (&str, &str)) -> ExecuteRequest {
         let name = <[_; 2]>::from(name).map(identifier_sql).join(".");
@@ -86,22 +107,43 @@ impl Posted {
     }
 }
 
+/// Returns events that no client reads.
+fn unread_events() -> Events {
+    let (events, mut unread) = mpsc::channel(1);
+    rainstorm_base::spawn(async move { while unread.recv().await.is_some() {} });
+    events
+}
+
 impl Scripts {
+    /// Returns the INSERT in the form in which a worker runs it, if a worker can.
+    pub(crate) async fn posted_load(self: &Arc<Self>, poster: &Poster) -> Option<Load> {
+        let snapshot = self.planner.catalog.snapshot().await.ok()?;
+        let mut request = poster.request(snapshot.catalog.split(&poster.table.name));
+        let _client = self.sessions.clients.sender_of(&mut request);
+        let planned = self.plan_posted(&mut request, &unread_events()).await.ok()?;
+        Load::of(&poster.plan_in(planned).ok()?, &self.writes.context)
+    }
+
+    async fn plan_posted(
+        self: &Arc<Self>,
+        request: &mut ExecuteRequest,
+        events: &Events,
+    ) -> Result<Planned, Stop> {
+        let _permit = self.writes.posted_plannings.acquire().await;
+        self.plan(request, None, &mut Current::None, events).boxed().await
+    }
+
     /// Commits the rows together with their receipt, and returns the timestamp.
     pub(crate) async fn insert_posted(self: Arc<Self>, posted: Posted) -> Result<Timestamp, Stop> {
-        let (events, mut unread) = mpsc::channel(1);
-        rainstorm_base::spawn(async move { while unread.recv().await.is_some() {} });
+        let events = unread_events();
         let snapshot = self.planner.catalog.snapshot().await?;
-        let mut request = posted.request(snapshot.catalog.split(&posted.table.name));
+        let mut request = posted.poster.request(snapshot.catalog.split(&posted.poster.table.name));
         let _client = self.sessions.clients.sender_of(&mut request);
         let writes = PlannedWrites::new(&self.sessions.transactions.alterations);
-        let planned = {
-            let _permit = self.writes.posted_plannings.acquire().await;
-            self.plan(&mut request, None, &mut Current::None, &events).boxed().await?
-        };
+        let planned = self.plan_posted(&mut request, &events).await?;
         let session = Caller::new(&self, &request, &planned, Current::None);
         let script = ScriptRun::new(self, &request, &planned, session, writes)?;
-        let plan = posted.plan_in(planned)?;
+        let plan = posted.poster.plan_in(planned)?;
         script.hosting(script.write_posted(plan, posted, &events).boxed(), &events).await?;
         Ok(script.session.written.get())
     }
@@ -126,9 +168,14 @@ impl ScriptRun {
             own.lock_table().await?;
             self.writes.check_not_altered(&own.plan.table)?;
             offload(async move {
-                let posted = [(Transient::Proposed, std::slice::from_ref(&rows))];
-                let assigned = own.queries.run(&source, &posted).await?;
-                let collected = own.clone().collect_inserted(assigned).await?;
+                let collected = match rows {
+                    PostedRows::Loaded(loaded) => loaded.into(),
+                    PostedRows::Decoded(rows) => {
+                        let posted = [(Transient::Proposed, std::slice::from_ref(&rows))];
+                        let assigned = own.queries.run(&source, &posted).await?;
+                        own.clone().collect_inserted(assigned).await?
+                    }
+                };
                 own.prepare_insert(collected).await
             })
             .await
