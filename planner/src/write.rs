@@ -162,6 +162,9 @@ pub struct WritePlan {
     pub returning: Option<Arc<BatchQuery>>,
     /// `state.memory-budget`.
     pub memory_budget_bytes: usize,
+    /// Where its session's large queries run.
+    #[doc(hidden)]
+    pub placement: Option<crate::settings::Placement>,
     /// For a plain INSERT … VALUES, how to compute the rows of others like it without planning.
     pub values: Option<Arc<ValuesPlan>>,
     /// If the statement's WITH clause changes rows, this plan is its last write, and these parts
@@ -217,6 +220,7 @@ impl WritePlan {
             change: None,
             returning: None,
             memory_budget_bytes,
+            placement: None,
             values: None,
             earlier: Vec::new(),
             query: None,

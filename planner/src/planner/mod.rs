@@ -416,8 +416,11 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    fn push(&mut self, step: Step) {
+    fn push(&mut self, mut step: Step) {
         let settings = &self.session.settings;
+        if let Step::Write(plan) = &mut step {
+            plan.placement = Some(settings.placement());
+        }
         let (timeout, semantics) = (settings.statement_timeout(), settings.semantics());
         self.steps.push(TimedStep { step, timeout, semantics, pool: settings.pool() });
     }

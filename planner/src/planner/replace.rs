@@ -371,6 +371,11 @@ impl ScriptPlanner<'_> {
             // This waits until the job has the new limit, and has caught up.
             self.push_view_step(&new, ViewAction::Resume);
         }
+        if let ViewSetting::Pool(pool) = setting
+            && self.session.settings.is_empty_pool(pool)
+        {
+            self.push(Step::Warning { message: format!("{view} is {}", pool.awaited()) });
+        }
         self.session.catalog.put_relation(Relation::Table(new.table));
         self.push(Step::Done { message: format!("materialized view {} altered", view.table.name) });
         Ok(())

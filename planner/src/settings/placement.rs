@@ -43,6 +43,11 @@ impl Settings {
         self.values.get(POOL.name).and_then(|name| name.parse().ok()).unwrap_or_default()
     }
 
+    /// Returns whether a pool is known to have no worker.
+    pub(crate) fn is_empty_pool(&self, pool: &Pool) -> bool {
+        self.pool_slots.as_ref().is_some_and(|slots| !slots.0.contains_key(pool))
+    }
+
     pub(crate) fn choose_pool(&mut self, pool: &Pool) {
         self.values.insert(POOL.name, pool.to_string());
     }

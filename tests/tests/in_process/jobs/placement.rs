@@ -185,7 +185,11 @@ async fn jobs_views_and_queries_run_in_their_pools() {
     cluster.until(nodes, "default0").await;
     assert_eq!(cluster.rows("SELECT SUM(s) FROM v").await, "7");
 
-    cluster.rows("ALTER MATERIALIZED VIEW v SET POOL analysts").await;
+    let moved = cluster.run("ALTER MATERIALIZED VIEW v SET POOL analysts").await;
+    assert_eq!(
+        moved.warnings,
+        ["materialized view 'v' is waiting for a worker in pool 'analysts'"]
+    );
     let waiting = "SELECT error FROM rainstorm.jobs WHERE ended IS NULL";
     cluster.until(waiting, "waiting for a worker in pool 'analysts'").await;
     let query = with_worker_rows(0, "SET pool = 'analysts'; SELECT SUM(n) FROM t");
@@ -200,6 +204,10 @@ async fn jobs_views_and_queries_run_in_their_pools() {
     let local = cluster.run("SELECT COUNT(*) FROM t, rainstorm.members").await;
     let warning = "the leader runs this query instead of pool 'analysts', because it reads 'rainstorm.members'";
     assert_eq!(local.warnings, [warning]);
+    let write = cluster.run("INSERT INTO t SELECT n FROM t WHERE n < 0").await;
+    let warning =
+        "the leader runs this query instead of pool 'analysts', because it changes a table";
+    assert_eq!(write.warnings, [warning]);
     cluster.rows("RESET").await;
     cluster.until(nodes, "analysts3").await;
     cluster.stop().await;

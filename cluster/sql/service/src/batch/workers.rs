@@ -12,10 +12,12 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use rainstorm_base::pool::Pool;
 use rainstorm_core::ErrorKind;
+use rainstorm_core::connector::ConnectorContext;
 use rainstorm_jobs::codec;
 use rainstorm_macros::boxed;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
+use rainstorm_planner::write::WritePlan;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_queries::{Attempt, Dispatcher, LargeQuery, QueryError, QueryWorker, Size};
 use rainstorm_relation::{Conversation, TaskWorkers};
@@ -70,10 +72,7 @@ impl QueryWorkers {
         let query = match self.dispatcher.size_of(step.query, step.connectors, worker_rows).await {
             Size::Large(query) => query,
             Size::LeaderOnly(reason) if !pool.is_default() => {
-                let text = format!(
-                    "the leader runs this query instead of pool '{pool}', because {reason}"
-                );
-                return send(events, Event::Warning(text)).await.map(|()| None);
+                return send(events, outside_of(pool, &reason)).await.map(|()| None);
             }
             Size::LeaderOnly(_) | Size::Small => return Ok(None),
         };
@@ -93,6 +92,23 @@ impl QueryWorkers {
             if !is_loss || lost.len() == ATTEMPTS_MAX || self.available(pool, &lost).is_empty() {
                 return if pool.is_default() { Ok(None) } else { Err(error.failure.into()) };
             }
+        }
+    }
+
+    /// Warns a session with a named pool if the query of its write is large, because the leader runs that.
+    pub(crate) async fn warn_of_write(
+        &self,
+        plan: &WritePlan,
+        connectors: &ConnectorContext,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let placement =
+            plan.placement.as_ref().filter(|it| !it.pool.is_default() && !plan.has_job());
+        let query = plan.source.as_ref().or(plan.change.as_ref().map(|change| &change.query));
+        let Some((placement, query)) = placement.zip(query) else { return Ok(()) };
+        match self.dispatcher.size_of(query, connectors, placement.worker_rows).await {
+            Size::Small => Ok(()),
+            _ => send(events, outside_of(&placement.pool, "it changes a table")).await,
         }
     }
 
@@ -163,6 +179,10 @@ impl QueryWorkers {
             first => Ok(OnWorkers { attempt, first }),
         }
     }
+}
+
+fn outside_of(pool: &Pool, reason: &str) -> Event {
+    Event::Warning(format!("the leader runs this query instead of pool '{pool}', because {reason}"))
 }
 
 #[boxed]

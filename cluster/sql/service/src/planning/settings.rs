@@ -47,8 +47,8 @@ pub(super) fn default_parallelism(
 ) -> Result<usize, Failure> {
     let is_implied = session.settings.parallelism().is_none();
     let own_slots = slots.of(&session.settings.pool());
+    session.settings.follow_slots(Some(slots.clone()));
     if is_implied {
-        session.settings.follow_slots(Some(slots.clone()));
         let set = session.settings.set(PARALLELISM, &own_slots.to_string());
         set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
     }

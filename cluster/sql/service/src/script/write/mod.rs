@@ -208,6 +208,7 @@ impl ScriptRun {
             }
             let context =
                 self.prepare_queries(&mut plan.queries_mut(), false, events).boxed().await?;
+            scripts.batch.workers.warn_of_write(&plan, &context, events).boxed().await?;
             let mut writer = planned.with_queries(plan, context);
             let rows = match job.take() {
                 Some(job) => self.collect_from_job(&writer, (number, job), events).boxed().await?,
