@@ -78,6 +78,13 @@ impl Timeline {
         Some(stream::iter(kept.chain([Ok(uncommitted)])).boxed())
     }
 
+    /// Drops the cached rows of a relation, so that its changes cost nothing here until it is read again.
+    pub fn uncache(&self, url: &str) {
+        if let Some(entry) = lock(&self.keyed.entries).remove(url) {
+            entry.ended.cancel();
+        }
+    }
+
     /// Returns the rows of a snapshot from the store, with any index that the reader needs. Returns
     /// `None` if they must be read from the files. They lack any uncommitted changes, and perhaps the rows
     /// that have other `values` in that index.

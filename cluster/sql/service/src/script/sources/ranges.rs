@@ -25,7 +25,7 @@ use crate::inference::upstream_of;
 /// The most rows of a range that the leader reads. It has fewer if they are too large for the memory of a source.
 pub(super) const RANGE_ROWS: usize = 20_000;
 /// The most rows of a range that a worker reads. It connects to the database for each.
-const WORKER_RANGE_ROWS: usize = 100_000;
+const WORKER_RANGE_ROWS: usize = 50_000;
 /// Workers copy a table that is known to have this many rows.
 pub(super) const WORKER_TABLE_ROWS: u64 = 60_000;
 

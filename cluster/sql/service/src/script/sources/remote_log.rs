@@ -161,6 +161,8 @@ impl RemoteLog {
             heard_at: clock.instant(),
         };
         log.send_with_update(start)?;
+        // The leader has cached these rows to resolve the updates, which the worker does now.
+        log.urls.iter().for_each(|url| timeline.uncache(url));
         tracing::debug!(source = source.id, "a worker reads the log of a source");
         Ok(Some(log))
     }
