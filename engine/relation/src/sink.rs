@@ -88,6 +88,10 @@ fn encode(output: &impl Serialize) -> Result<Committable> {
 
 #[async_trait]
 impl SinkWriter for ViewWriter {
+    fn set_parallelism(&mut self, writers: usize) {
+        self.parts.share_commits_with(writers);
+    }
+
     async fn write(&mut self, batch: Batch) -> Result<()> {
         if let Some(counts) = &mut self.errors {
             count_errors(&batch, counts);

@@ -24,6 +24,8 @@ use super::stored::form::StoredForm;
 
 /// The size at which a new file is started.
 const FILE_BYTES: u64 = 128 << 20;
+/// The writers of one commit together keep as many bytes inline as this many single ones.
+const INLINE_WRITERS: usize = 4;
 /// How many batches in memory are joined. Each costs memory beyond its rows.
 const BATCHES_JOINED: usize = 64;
 
@@ -87,6 +89,12 @@ impl PartWriter {
     #[must_use]
     pub fn staying_inline(self, stays_inline: bool) -> Self {
         Self { stays_inline, ..self }
+    }
+
+    /// Lowers the inline limit, so that the rows that pass through the leader do not grow with the number of writers.
+    pub(crate) fn share_commits_with(&mut self, writers: usize) {
+        let shared = Limits::of(&self.context).inline_bytes.saturating_mul(INLINE_WRITERS);
+        self.limits.inline_bytes = shared / writers.max(INLINE_WRITERS);
     }
 
     /// Adds rows, which keep their order. A retraction and an equal insertion cancel each other if

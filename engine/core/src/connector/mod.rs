@@ -371,6 +371,10 @@ pub trait SinkWriter: Send {
     /// Sets the maximum memory that the writer should use for buffering, in bytes.
     fn limit_memory(&mut self, _bytes: usize) {}
 
+    /// Tells the writer how many subtasks write the sink.
+    #[doc(hidden)]
+    fn set_parallelism(&mut self, _writers: usize) {}
+
     /// Accepts a batch. Its weights, if any, mark retractions; see [`SinkMode`].
     ///
     /// # Errors

@@ -108,6 +108,7 @@ impl TaskOutput {
                 let mut writer = sink.writer(task.id.subtask, &attempt).await?;
                 // A quarter of the budget, assuming that all subtasks are on this worker.
                 writer.limit_memory(task.memory.limit_bytes() / 4 / stage.parallelism);
+                writer.set_parallelism(stage.parallelism);
                 Ok(Self::Table(TableWriter::new(spec, writer)))
             }
             SinkTarget::Client => {
