@@ -129,7 +129,7 @@ impl Dispatcher {
             query_id: query_id.clone(),
             workers: peers,
             own: 0,
-            partitions: partitions.max(PARTITIONS_MIN) as u32,
+            partitions: partitions.max(PARTITIONS_MIN.min(workers.len())) as u32,
             memory_budget_bytes: memory_budget_bytes as u64,
             snapshots: query.snapshots.clone(),
         };

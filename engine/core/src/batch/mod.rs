@@ -13,6 +13,7 @@ pub mod size;
 pub mod views;
 #[doc(hidden)]
 pub mod wide;
+pub(crate) mod widen;
 
 use std::sync::Arc;
 

@@ -17,6 +17,7 @@ use super::{FREE_BYTES, Tally, current_budget, refused, with_slot};
 use crate::Error;
 use crate::batch::size::{array_bytes, retained_bytes};
 use crate::batch::views;
+use crate::batch::widen::widened;
 use crate::memory::ProcessBudget;
 
 /// A function may hold a value three times: in a scratch buffer, and in a builder that doubles.
@@ -94,6 +95,9 @@ pub fn counting<T>(function: impl FnOnce() -> T) -> T {
 /// Those of the expression, and those of the budget if one row or the whole result does not fit.
 #[doc(hidden)]
 pub fn evaluate(expr: &Arc<dyn PhysicalExpr>, rows: &RecordBatch) -> Result<ColumnarValue> {
+    if let Some(values) = widened(expr, rows) {
+        return Ok(ColumnarValue::Array(values));
+    }
     let Some(operands) = Operands::of(expr) else { return expr.evaluate(rows) };
     let value = match attempt(expr, &operands, rows) {
         Some(value) => value?,

@@ -49,6 +49,20 @@ impl Slot {
     }
 }
 
+/// Compares two keys. Most are short, and a call of `memcmp` would cost more than their lookup.
+#[inline]
+fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    fn has_same_ends<const N: usize>(one: &[u8], other: &[u8]) -> bool {
+        one.first_chunk::<N>() == other.first_chunk() && one.last_chunk::<N>() == other.last_chunk()
+    }
+    one.len() == other.len()
+        && match one.len() {
+            4..8 => has_same_ends::<4>(one, other),
+            8..=16 => has_same_ends::<8>(one, other),
+            _ => one == other,
+        }
+}
+
 /// Assigns dense ids to keys. Unlike DataFusion's group table, it can be read without being
 /// consumed, and freed ids are reused.
 ///
@@ -73,7 +87,10 @@ impl GroupTable {
     /// `Invalid` if a key type cannot be grouped.
     pub(crate) fn new(keys: &[FieldRef]) -> Result<Self> {
         let fields = keys.iter().map(|key| (key.data_type().clone(), SortOptions::default()));
-        let codec = (!keys.is_empty()).then(|| RowCodec::new(&fields.collect::<Vec<_>>()));
+        let fields: Vec<_> = fields.collect();
+        // Several numbers fit into a slot only in the compact encoding.
+        let compact = RowCodec::compact(&fields).filter(|_| keys.len() > 1);
+        let codec = (!keys.is_empty()).then(|| compact.map_or_else(|| RowCodec::new(&fields), Ok));
         let codec = codec
             .transpose()
             .map_err(|error| Error::Invalid(format!("cannot group by these columns: {error}")))?;
@@ -199,7 +216,7 @@ impl GroupTable {
                 let slot = &slots[*id as usize];
                 let has_hash = { slot.hash } == *hash;
                 others += usize::from(has_hash);
-                has_hash && slot.key(arena) == key
+                has_hash && are_equal(slot.key(arena), key)
             };
             let id = match self.ids.entry(*hash, same, |id| slots[*id as usize].hash) {
                 Entry::Occupied(entry) => *entry.get(),

@@ -49,13 +49,14 @@ impl Pairs {
         if mask.null_count() == 0 && mask.true_count() == self.len() {
             return;
         }
+        let is_true = mask
+            .nulls()
+            .map_or_else(|| mask.values().clone(), |valid| mask.values() & valid.inner());
         let mut kept = 0;
-        for index in 0..self.len() {
-            if mask.is_valid(index) && mask.value(index) {
-                self.probe[kept] = self.probe[index];
-                self.stored[kept] = self.stored[index];
-                kept += 1;
-            }
+        for index in is_true.set_indices() {
+            self.probe[kept] = self.probe[index];
+            self.stored[kept] = self.stored[index];
+            kept += 1;
         }
         self.probe.truncate(kept);
         self.stored.truncate(kept);

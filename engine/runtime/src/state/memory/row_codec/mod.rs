@@ -1,7 +1,7 @@
 //! Encodes rows as bytes that compare like the rows, for state in memory and in spill files.
 //!
 //! Rows with strings get the [compact] encoding if it supports all their columns. Others get Arrow's
-//! row format. Both give the same order, and neither is ever stored in a checkpoint.
+//! row format, unless they ask for the compact one. Both give the same order, and neither is ever stored in a checkpoint.
 
 mod compact;
 mod lanes;
