@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rainstorm_core::Result;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_macros::boxed;
 use rainstorm_relation::{FileLeases, MaintenanceTask, Part, StoredTable};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,6 +31,12 @@ impl Compactions {
     /// Starts the rounds that are due, as far as there is room. Returns whether any round is running.
     pub(crate) fn start_due(&mut self, timeline: &Arc<Timeline>) -> bool {
         self.0.retain(|_, round| !round.is_finished());
+        for url in timeline.indexes.take_wasteful() {
+            if let Some(relation) = timeline.shared().state.relations.get_mut(&url) {
+                relation.needs_compaction = true;
+                relation.has_wasteful_reads = true;
+            }
+        }
         while self.0.len() < timeline.concurrent_tasks()
             && let Some(handle) = self.next(timeline)
         {
@@ -73,6 +80,28 @@ impl Timeline {
         Ok(())
     }
 
+    /// Gives a relation a round of compaction, which also deletes its replaced files, unless one is planned.
+    ///
+    /// # Errors
+    /// If its files cannot be listed.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn compact_soon(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
+        self.load(relation).await?;
+        self.with(relation.url(), |known| known.needs_compaction |= known.second_round.is_none())?;
+        self.maintenance.notify_one();
+        Ok(())
+    }
+
+    /// Returns how many relations wait for a round of compaction, and how many flushes await theirs.
+    #[doc(hidden)]
+    pub fn compaction_backlog(&self) -> (usize, u64) {
+        let state = &self.shared().state;
+        let relations = || state.relations.values();
+        let flushes = relations().map(|relation| u64::from(relation.uncompacted_flushes)).sum();
+        (relations().filter(|relation| relation.needs_compaction).count(), flushes)
+    }
+
     async fn compact(self: Arc<Self>, handle: Arc<Handle>) {
         let flushes = self.with(&handle.url, |known| known.uncompacted_flushes).unwrap_or(0);
         let mut changed = handle.changed.subscribe();
@@ -105,7 +134,12 @@ impl Timeline {
         let Compaction::Allowed { writers } = self.begin_compaction(handle).await? else {
             return Ok(());
         };
-        let task = MaintenanceTask::Compact(Arc::clone(&relation));
+        let task =
+            if self.with(&handle.url, |known| std::mem::take(&mut known.has_wasteful_reads))? {
+                MaintenanceTask::CompactFully(Arc::clone(&relation))
+            } else {
+                MaintenanceTask::Compact(Arc::clone(&relation))
+            };
         // A lost worker could commit after the table's writers have been admitted again.
         let compacted = match &writers {
             Some(_) => self.run_here(task).await,

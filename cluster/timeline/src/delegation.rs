@@ -47,7 +47,8 @@ impl Timeline {
         {
             return Ok(());
         }
-        let is_background = matches!(task, MaintenanceTask::Compact(_));
+        let is_background =
+            matches!(task, MaintenanceTask::Compact(_) | MaintenanceTask::CompactFully(_));
         let permits = if is_background { &self.local_compactions } else { &self.local_flushes };
         let _permit = permits.acquire().await;
         self.run_here(task).await

@@ -140,6 +140,7 @@ impl Timeline {
             let pause = if is_waiting { WAIT } else { UNUSED };
             tokio::select! {
                 () = self.maintenance.notified() => {}
+                () = self.indexes.wasteful_reads() => {}
                 () = clock.sleep(pause), if is_waiting || !notes.is_empty() => {}
             }
         }

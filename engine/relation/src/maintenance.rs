@@ -22,6 +22,8 @@ pub enum MaintenanceTask {
     Flush(Snapshot),
     /// Applies retention and compacts files, but deletes none.
     Compact(Arc<Definition>),
+    /// The same, after dropping all outdated versions of rows.
+    CompactFully(Arc<Definition>),
     /// Stores the runs that the files of a snapshot lack in the index of these columns.
     Index(Snapshot, Vec<usize>),
 }
@@ -38,6 +40,9 @@ impl WorkerTask for MaintenanceTask {
                     StoredTable::new(&snapshot.relation, &context).store(&snapshot).await
                 }
                 Self::Compact(relation) => StoredTable::new(&relation, &context).compact().await,
+                Self::CompactFully(relation) => {
+                    StoredTable::new(&relation, &context).compact_fully().await
+                }
                 Self::Index(snapshot, columns) => {
                     Indexes::new(&context).build(&snapshot, &columns).await
                 }

@@ -126,6 +126,8 @@ pub(crate) struct Relation {
     pub(crate) is_suspect: bool,
     /// Whether changes have been written to its files since their last compaction.
     pub(crate) needs_compaction: bool,
+    /// Whether that round must drop all outdated rows, because they slow its readers down.
+    pub(crate) has_wasteful_reads: bool,
     /// When its files get another round of compaction, in the time since the timeline was opened.
     pub(crate) second_round: Option<Duration>,
     /// The number of its flushes that no finished round of compaction has seen.
@@ -174,6 +176,7 @@ impl Relation {
             merged_by_leader: None,
             is_suspect: false,
             needs_compaction: false,
+            has_wasteful_reads: false,
             second_round: None,
             uncompacted_flushes: 0,
             is_history_full: false,

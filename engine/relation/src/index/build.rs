@@ -66,7 +66,7 @@ impl Indexes {
         awaited_bytes: u64,
     ) -> Result<Vec<(CacheKey, Run)>> {
         let (mut runs, mut missing) = (Vec::new(), Vec::new());
-        for file in &snapshot.files.list {
+        for file in snapshot.files.needed() {
             let key = CacheKey::File(layout.name, name_of(&[&file.identity()]));
             match self.cache.get(&key) {
                 Some(run) => runs.push((key, run)),

@@ -1,16 +1,20 @@
 //! The runs and the blocks that a node keeps in memory.
 
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use lru::LruCache;
 use rainstorm_base::sync::lock;
 use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::time::{ClockRef, Instant};
 
 use super::layout::Name;
 use super::run::Run;
 use crate::Change;
 
 pub(super) const MEMORY_HOLDER: &str = "the cache of indexes";
+/// An entry is dropped if nobody reads it between two sweeps. Its file may have been replaced.
+const SWEEP_INTERVAL: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CacheKey {
@@ -28,6 +32,8 @@ struct Cached {
     run: Run,
     /// Keeps another change from getting the address.
     change: Option<Weak<Change>>,
+    /// Whether it has not been read since the last sweep.
+    is_unused: bool,
     _memory: Reservation,
 }
 
@@ -36,16 +42,27 @@ struct Cached {
 pub(super) struct Cache {
     entries: Mutex<LruCache<CacheKey, Cached>>,
     budget: Arc<MemoryBudget>,
+    clock: ClockRef,
+    /// When it next looks for unused entries.
+    next_sweep: Mutex<Instant>,
 }
 
 impl Cache {
-    pub(super) fn new(limit_bytes: usize) -> Self {
+    pub(super) fn new(limit_bytes: usize, clock: &ClockRef) -> Self {
         let budget = Arc::new(MemoryBudget::in_process(limit_bytes));
-        Self { entries: Mutex::new(LruCache::unbounded()), budget }
+        Self {
+            entries: Mutex::new(LruCache::unbounded()),
+            budget,
+            clock: Arc::clone(clock),
+            next_sweep: Mutex::new(Instant::MIN),
+        }
     }
 
     pub(super) fn get(&self, key: &CacheKey) -> Option<Run> {
-        lock(&self.entries).get(key).map(|cached| cached.run.clone())
+        let mut entries = lock(&self.entries);
+        let cached = entries.get_mut(key)?;
+        cached.is_unused = false;
+        Some(cached.run.clone())
     }
 
     /// Returns whether it has an entry, without counting that as a use.
@@ -55,17 +72,33 @@ impl Cache {
 
     /// Keeps a run, unless there is no memory for it.
     pub(super) fn put(&self, key: CacheKey, run: Run, change: Option<&Arc<Change>>) {
+        self.drop_unused();
         let (mut entries, bytes) = (lock(&self.entries), run.memory_bytes());
         while bytes <= self.budget.limit_bytes() {
             if let Ok(memory) = self.budget.hold(MEMORY_HOLDER, bytes) {
                 let change = change.map(Arc::downgrade);
-                entries.put(key, Cached { run, change, _memory: memory });
+                entries.put(key, Cached { run, change, is_unused: false, _memory: memory });
                 return;
             }
             if entries.pop_lru().is_none() {
                 return;
             }
         }
+    }
+
+    /// Drops the entries that have not been read since the last sweep, if a sweep is due.
+    fn drop_unused(&self) {
+        let now = self.clock.instant();
+        let mut next_sweep = lock(&self.next_sweep);
+        if now < *next_sweep {
+            return;
+        }
+        *next_sweep = now + SWEEP_INTERVAL;
+        let mut entries = lock(&self.entries);
+        while entries.peek_lru().is_some_and(|(_, cached)| cached.is_unused) {
+            entries.pop_lru();
+        }
+        entries.iter_mut().for_each(|(_, cached)| cached.is_unused = true);
     }
 
     #[cfg(test)]

@@ -94,6 +94,41 @@ impl KeyRange {
         self.end.as_deref().is_none_or(|end| key < end)
     }
 
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        self.intersection(other) == *other
+    }
+
+    fn intersection(&self, other: &Self) -> Self {
+        let end = self.end.iter().chain(&other.end).min().cloned();
+        Self { start: (&self.start).max(&other.start).clone(), end }
+    }
+
+    /// Returns the keys that it has in common with `other`, if a reader meets those first.
+    pub(super) fn beginning_in(&self, other: &Self, is_descending: bool) -> Option<Self> {
+        let common = self.intersection(other);
+        let is_first =
+            if is_descending { common.end == self.end } else { common.start == self.start };
+        (is_first && !common.is_empty()).then_some(common)
+    }
+
+    /// Returns what is left once a reader has read its `beginning`, except for the `unread` part of that.
+    pub(super) fn after(
+        &self,
+        beginning: Self,
+        unread: Option<Self>,
+        is_descending: bool,
+    ) -> Option<Self> {
+        let rest = if is_descending {
+            Self {
+                start: self.start.clone(),
+                end: unread.map_or(Some(beginning.start), |rest| rest.end),
+            }
+        } else {
+            Self { start: unread.map(|rest| rest.start).or(beginning.end)?, end: self.end.clone() }
+        };
+        (!rest.is_empty()).then_some(rest)
+    }
+
     /// Keeps the keys that a reader meets after this one.
     pub(super) fn pass(&mut self, key: &[u8], is_descending: bool) {
         if is_descending && self.ends_after(key) {

@@ -39,6 +39,8 @@ pub(super) struct Runs {
     pub(super) list: Vec<(CacheKey, Run)>,
     /// How many blocks the cache has lacked.
     pub(super) fetched_blocks: AtomicU64,
+    /// How many entries its steps have passed, outdated ones too.
+    pub(super) passed_entries: AtomicU64,
 }
 
 /// A section of a stored run that may have wanted entries.
@@ -67,18 +69,19 @@ struct Step<'a> {
 
 impl Runs {
     /// Returns the next rows in ascending ranges, and removes what it has read from those. It reads about
-    /// `wanted` entries, which may cancel each other.
+    /// `wanted` entries, which may cancel each other. It leaves out the first `skipped` runs.
     pub(super) async fn step(
         &self,
         ranges: &mut Vec<KeyRange>,
         is_descending: bool,
         wanted: usize,
+        skipped: usize,
     ) -> Result<RecordBatch> {
         let count = ranges.len().min(STEP_RANGES);
         let own = if is_descending { ranges.len() - count..ranges.len() } else { 0..count };
         let mut step = Step::new(&ranges[own.clone()], is_descending, wanted);
-        self.search(&mut step).await?;
-        let (rows, frontier) = (step.merged(&self.layout)?, step.frontier);
+        self.search(&mut step, skipped).await?;
+        let (rows, frontier) = (step.merged(&self.layout, &self.passed_entries)?, step.frontier);
         let mut rest: Vec<_> = ranges.drain(own.clone()).collect();
         rest.retain_mut(|range| {
             frontier.as_ref().inspect(|key| range.pass(key, is_descending));
@@ -129,14 +132,15 @@ impl Runs {
         sections
     }
 
-    async fn search(&self, step: &mut Step<'_>) -> Result<()> {
-        for (position, (_, run)) in self.list.iter().enumerate() {
+    async fn search(&self, step: &mut Step<'_>, skipped: usize) -> Result<()> {
+        for (position, (_, run)) in self.list.iter().enumerate().skip(skipped) {
             if let Run::InMemory(block) = run {
                 step.add(block, (position, 0), &mut 0);
             }
         }
         let mut sections = self.sections();
-        sections.retain(|section| !section.ranges(step.ranges).is_empty());
+        sections
+            .retain(|section| section.age.0 >= skipped && !section.ranges(step.ranges).is_empty());
         // The first sections set a frontier, which excludes most others if the rows were sorted.
         let is_descending = step.is_descending;
         sections.sort_by(|one, other| {
@@ -267,11 +271,12 @@ impl<'a> Step<'a> {
 
     /// Returns the entries up to the frontier that count, in their order. Only those of a relation without
     /// a key can have retractions.
-    fn merged(&mut self, layout: &Layout) -> Result<Batch> {
+    fn merged(&mut self, layout: &Layout, passed: &AtomicU64) -> Result<Batch> {
         let mut entries = std::mem::take(&mut self.entries);
         let key = |(block, row): &(usize, usize)| self.blocks[*block].0.key(*row);
         let weight = |(block, row): &(usize, usize)| self.blocks[*block].0.weight(*row);
         entries.retain(|entry| !self.is_beyond(key(entry)));
+        passed.fetch_add(entries.len() as u64, Relaxed);
         entries.sort_by(|one, other| {
             let by_key = ordered(key(one), key(other), self.is_descending);
             by_key.then_with(|| self.blocks[one.0].1.cmp(&self.blocks[other.0].1))

@@ -9,10 +9,12 @@
 //! - `cache`: keeps those in memory
 //! - `build`: finds or builds the runs of a snapshot
 //! - `merge`, `reader`: read them
+//! - `gaps`: the ranges that readers skip
 
 mod block;
 mod build;
 mod cache;
+mod gaps;
 mod key;
 mod layout;
 mod merge;
@@ -39,6 +41,7 @@ use rainstorm_macros::boxed;
 use self::block::Sorted;
 use self::build::Build;
 use self::cache::{Cache, CacheKey};
+use self::gaps::{Gaps, Subject};
 pub use self::key::{KeyRange, encode};
 use self::layout::{ColumnSet, Kind, Layout, name_of};
 use self::merge::Runs;
@@ -57,7 +60,6 @@ const AWAITED_BYTES: u64 = 32 << 20;
 
 /// The sizes of runs. Tests lower them.
 #[derive(Debug, Clone, Copy)]
-#[expect(clippy::struct_field_names, reason = "each name has its unit")]
 pub(crate) struct Sizes {
     /// The values in a block.
     pub(crate) block_bytes: usize,
@@ -66,6 +68,8 @@ pub(crate) struct Sizes {
     /// A run with fewer bytes of values stays in memory.
     pub(crate) stored_bytes: usize,
     pub(crate) cache_bytes: usize,
+    /// A range without rows is remembered as a gap if it has this many entries.
+    pub(crate) gap_entries: u64,
 }
 
 /// The indexes that one node reads.
@@ -73,6 +77,7 @@ pub struct Indexes {
     context: ConnectorContext,
     sizes: Sizes,
     cache: Cache,
+    gaps: Gaps,
     builds: Mutex<HashMap<CacheKey, Build>>,
     /// The columns of the indexes that have been read or created, by the URLs of their relations.
     used: Mutex<BTreeMap<String, Used>>,
@@ -101,14 +106,15 @@ impl Indexes {
             section_bytes: (share / 4).min(SECTION_BYTES_MAX),
             stored_bytes: 1 << 20,
             cache_bytes: share.min(CACHE_BYTES_MAX),
+            gap_entries: 16,
         };
         Self::with_sizes(context, sizes)
     }
 
     pub(crate) fn with_sizes(context: &ConnectorContext, sizes: Sizes) -> Arc<Self> {
         let (builds, used, wanted) = Default::default();
-        let (context, cache) = (context.clone(), Cache::new(sizes.cache_bytes));
-        Arc::new(Self { context, sizes, cache, builds, used, wanted })
+        let (context, cache) = (context.clone(), Cache::new(sizes.cache_bytes, &context.clock));
+        Arc::new(Self { context, sizes, cache, gaps: Gaps::new(), builds, used, wanted })
     }
 
     #[cfg(test)]
@@ -174,7 +180,16 @@ impl Indexes {
                 Some(self.open(snapshot, layout(&snapshot.relation.key)?, AWAITED_BYTES).await?);
         }
         ranges.retain(|range| !range.is_empty());
-        Ok(IndexReader { index, primary, ranges, is_descending: false, schema: Arc::clone(schema) })
+        Ok(IndexReader {
+            gaps: self.gaps.of(index.layout.name, &index.list),
+            subject: Subject::of(snapshot),
+            stretch: None,
+            index,
+            primary,
+            ranges,
+            is_descending: false,
+            schema: Arc::clone(schema),
+        })
     }
 
     async fn open(
@@ -184,7 +199,13 @@ impl Indexes {
         awaited_bytes: u64,
     ) -> Result<Runs> {
         let list = self.runs(snapshot, &layout, awaited_bytes).await?;
-        Ok(Runs { indexes: Arc::clone(self), layout, list, fetched_blocks: 0.into() })
+        Ok(Runs {
+            indexes: Arc::clone(self),
+            layout,
+            list,
+            fetched_blocks: 0.into(),
+            passed_entries: 0.into(),
+        })
     }
 
     /// Returns the layout of an index, and notes its use.
@@ -225,6 +246,18 @@ impl Indexes {
         let files = snapshot.files.with(large.cloned().collect());
         let layout = self.layout(&snapshot.relation, columns)?;
         self.open(&Snapshot::of_files(&snapshot.relation, files), layout, u64::MAX).await.map(drop)
+    }
+
+    /// Waits until a relation may need a compaction, because its readers pass many outdated entries.
+    #[doc(hidden)]
+    pub async fn wasteful_reads(&self) {
+        self.gaps.has_wasteful.notified().await;
+    }
+
+    /// Returns the URLs of the relations for which that has happened since the last call.
+    #[doc(hidden)]
+    pub fn take_wasteful(&self) -> BTreeSet<String> {
+        self.gaps.take_wasteful()
     }
 
     /// Frees the runs of the changes that no snapshot has any more.

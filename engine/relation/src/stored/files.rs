@@ -193,6 +193,13 @@ impl Files {
         groups.into_values().map(|list| self.with(list)).collect()
     }
 
+    /// Returns the files that decide the rows. The others have only deletions for followers.
+    pub(crate) fn needed(&self) -> impl Iterator<Item = &StoredFile> {
+        let has_deletions = self.list.iter().any(|file| file.writer == Writer::Deletions);
+        let mut roles = if has_deletions { self.roles() } else { Vec::new() }.into_iter();
+        self.list.iter().filter(move |_| roles.next() != Some(Role::Needless))
+    }
+
     /// Returns the role of each file of a relation with a key.
     pub(crate) fn roles(&self) -> Vec<Role> {
         let are_separate = self.has_separate_folders();

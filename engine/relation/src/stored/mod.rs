@@ -18,6 +18,7 @@ use rainstorm_core::connector::maintenance::Outcome;
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_filesystem::source::file_source;
 use rainstorm_macros::boxed;
+use rainstorm_table::commit::has_edit_records;
 use rainstorm_table::commit::log::{CommitLog, Since};
 use rainstorm_table::maintenance::Maintainer;
 use rainstorm_table::table_root::TableRoot;
@@ -140,6 +141,27 @@ impl StoredTable {
     #[boxed]
     pub async fn compact(&self) -> Result<()> {
         self.maintainer()?.run_without_sweep().await
+    }
+
+    /// Like [`compact`](Self::compact), but first drops all outdated versions of rows, however few they are.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn compact_fully(&self) -> Result<()> {
+        let maintainer = self.maintainer()?;
+        maintainer.compact_deltas().await.and(maintainer.run_without_sweep().await)
+    }
+
+    /// Returns whether it has replaced files that a [sweep](Self::sweep) has yet to delete.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn has_retired_files(&self) -> Result<bool> {
+        has_edit_records(&self.root()?).await
     }
 
     /// Deletes the replaced files whose grace period and leases have ended.

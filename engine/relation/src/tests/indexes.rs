@@ -9,8 +9,13 @@ use super::*;
 use crate::index::{Indexes, KeyRange, Sizes, encode};
 
 /// Stores every run, with one or two entries in a block and a few in a section.
-pub(super) const TINY_RUNS: Sizes =
-    Sizes { block_bytes: 40, section_bytes: 2000, stored_bytes: 0, cache_bytes: 1 << 20 };
+pub(super) const TINY_RUNS: Sizes = Sizes {
+    block_bytes: 40,
+    section_bytes: 2000,
+    stored_bytes: 0,
+    cache_bytes: 1 << 20,
+    gap_entries: 0,
+};
 
 /// Returns the range of the integers from `least` on.
 pub(super) fn from(least: i32) -> KeyRange {
@@ -181,4 +186,63 @@ async fn views_on_all_nodes_share_one_run_with_only_their_columns() {
     assert_eq!(stored, ["6.run", "4.run", "4.run"]);
     Indexes::new(&relation.context).sweep(&snapshot, Some(&[])).await.unwrap();
     assert!(runs_of(&relation).await.1.is_empty());
+}
+
+/// Returns the first row of an index, and the number of entries that were passed to find it.
+async fn first_row(
+    indexes: &Arc<Indexes>,
+    relation: &Relation,
+    columns: &[usize],
+    is_descending: bool,
+) -> (String, u64) {
+    let snapshot = relation.snapshot().await;
+    let mut reader = indexes.read(&snapshot, columns, vec![from(0)], is_descending).await.unwrap();
+    loop {
+        if let Some(row) = rows_as_text(&reader.next(1).await.unwrap().unwrap()).first() {
+            return (row.clone(), reader.passed_entries());
+        }
+    }
+}
+
+#[tokio::test]
+async fn outdated_entries_are_passed_once_and_hide_no_later_row() {
+    let row = |number: i32| format!("{number}|a|{}", number % 7);
+    for (columns, is_descending, ends) in
+        [(&[0][..], false, [0, 600]), (&[0], true, [1999, 1399]), (&[2], false, [0, 602])]
+    {
+        let mut relation = numbered(2000).await;
+        let indexes = Indexes::new(&relation.context);
+        let removed = if is_descending { 1400..2000 } else { 0..600 };
+        relation
+            .change(&removed.map(|number| format!("-{}", row(number))).collect::<Vec<_>>())
+            .await;
+        let (first, passed) = first_row(&indexes, &relation, columns, is_descending).await;
+        assert!(first == row(ends[1]) && passed > 80, "{first} after {passed}");
+        let (first, passed) = first_row(&indexes, &relation, columns, is_descending).await;
+        assert!(first == row(ends[1]) && passed <= 16, "{first} after {passed}");
+        // The flush cancels this insertion against the deletion, so no new run has the row.
+        relation.change(&[row(ends[0])]).await;
+        for _ in 0..2 {
+            assert_eq!(
+                first_row(&indexes, &relation, columns, is_descending).await.0,
+                row(ends[0])
+            );
+            relation.flush().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn wasted_reads_ask_for_a_compaction_that_removes_the_outdated_entries() {
+    let mut relation = numbered(30_000).await;
+    let indexes = Indexes::new(&relation.context);
+    relation
+        .change(&(0..6000).map(|number| format!("-{number}|a|{}", number % 7)).collect::<Vec<_>>())
+        .await;
+    relation.flush().await;
+    let (_, passed) = first_row(&indexes, &relation, &[0], false).await;
+    assert!(passed >= 10_000, "{passed}");
+    assert_eq!(Vec::from_iter(indexes.take_wasteful()), [URL]);
+    relation.table().compact_fully().await.unwrap();
+    assert_eq!(first_row(&indexes, &relation, &[0], false).await, ("6000|a|1".to_owned(), 1));
 }

@@ -65,6 +65,8 @@ struct Test {
     relation: Relation,
     layout: Layout,
     rows: Vec<Row>,
+    /// The indexes, which keep their gaps from step to step.
+    indexes: [Arc<Indexes>; 2],
 }
 
 impl Test {
@@ -179,7 +181,7 @@ impl Test {
     /// Reads each column in both directions, from stored runs and from runs in memory.
     async fn check_indexes(&self, snapshot: &Snapshot, least: u8) {
         let context = &self.relation.context;
-        let all = [Indexes::with_sizes(context, indexes::TINY_RUNS), Indexes::new(context)];
+        let all = &self.indexes;
         for (column, is_descending, indexes) in
             [(0, true, &all[0]), (2, false, &all[0]), (2, true, &all[1])]
         {
@@ -236,7 +238,10 @@ proptest! {
         let [has_key, is_partitioned, is_csv, is_tiny] = flags;
         let layout = Layout { has_key, is_partitioned, is_csv, is_tiny };
         block_on(async {
-            let mut test = Test { relation: Relation::new(layout), layout, rows: Vec::new() };
+            let relation = Relation::new(layout);
+            let context = &relation.context;
+            let indexes = [Indexes::with_sizes(context, indexes::TINY_RUNS), Indexes::new(context)];
+            let mut test = Test { relation, layout, rows: Vec::new(), indexes };
             for (number, step) in (0..).zip(&steps) {
                 Box::pin(test.run(step, &format!("job{number}"))).await;
                 Box::pin(test.check(number)).await;

@@ -26,3 +26,5 @@ mod retire;
 pub mod snapshot;
 pub mod splice;
 pub mod state;
+
+pub use self::retire::has_edit_records;

@@ -51,6 +51,15 @@ fn records_folder() -> String {
     format!("{FOLDER}/_edits/")
 }
 
+/// Returns whether an edit is unfinished, or has retired files that are not deleted yet.
+///
+/// # Errors
+/// `Storage`.
+pub async fn has_edit_records(root: &TableRoot) -> Result<bool> {
+    let folder = join(&root.path, records_folder().trim_end_matches('/'))?;
+    Ok(!root.list(&folder).await?.is_empty())
+}
+
 impl EditRecord {
     pub(super) fn new(adds: Vec<String>, removes: BTreeMap<String, bool>) -> Self {
         Self { version: FORMAT.version(), adds, removes }

@@ -199,6 +199,19 @@ impl Maintainer {
         self.rewrite(&mut snapshot, &mut Modified::new()).await
     }
 
+    /// Compacts all deltas of a primary-key table by key, unless automatic compaction is off.
+    #[boxed]
+    pub async fn compact_deltas(&self) -> Result<()> {
+        let mut snapshot = Snapshot::read(&self.root()?, self.options.format).await?;
+        let is_allowed =
+            !snapshot.is_empty() && self.settings.auto_compaction.unwrap_or(snapshot.is_new());
+        let keyed = KeyedTable::of(&self.spec, &self.context, self.file_source);
+        let Some(keyed) = keyed.filter(|_| is_allowed) else { return Ok(()) };
+        let file_bytes = self.settings.file_bytes.unwrap_or(self.options.file_bytes);
+        let request = KeyedRequest { file_bytes, grace: self.settings.grace_period, is_now: true };
+        Box::pin(keyed.compact_partitions(&mut snapshot, request)).await.map(drop)
+    }
+
     /// Runs the second half of a round.
     #[boxed]
     pub async fn run_sweep(&self) -> Result<()> {

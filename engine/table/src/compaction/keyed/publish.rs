@@ -52,6 +52,16 @@ impl KeyedTable {
         snapshot: &mut Snapshot,
         request: KeyedRequest,
     ) -> Result<(usize, usize)> {
+        let counts = self.compact_partitions(snapshot, request).await?;
+        self.remove_deletions(snapshot, request).await?;
+        Ok(counts)
+    }
+
+    pub(crate) async fn compact_partitions(
+        &self,
+        snapshot: &mut Snapshot,
+        request: KeyedRequest,
+    ) -> Result<(usize, usize)> {
         let (mut replaced, mut added) = (0, 0);
         let root = snapshot.root().clone();
         for Planned { folder, names, base_files, is_first, authors } in
@@ -90,7 +100,6 @@ impl KeyedTable {
                 (replaced, added) = (replaced + names.len(), added + count);
             }
         }
-        self.remove_deletions(snapshot, request).await?;
         Ok((replaced, added))
     }
 
