@@ -5,6 +5,7 @@
 //! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
 //! - `deployment`, `worker_channel`: deploy tasks, and send the commands for one worker in order
 //! - `store_effects`: writes manifests and `head`
+//! - `cleanup`: decides when old files are deleted
 //! - `sources`: lists splits, and announces commits to readers
 //! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
@@ -14,6 +15,7 @@
 
 mod adoption;
 pub mod attempts;
+mod cleanup;
 mod committer;
 mod deployment;
 mod division;
@@ -105,6 +107,7 @@ struct Driver {
     run: JobRun,
     store: CheckpointStore,
     held: Option<HeldHead>,
+    cleanup: cleanup::Cleanup,
     tables: Arc<Committer>,
     outboxes: Arc<Outboxes>,
     maintenance: TableMaintenance,
@@ -262,6 +265,7 @@ impl Driver {
             run,
             store,
             held: None,
+            cleanup: cleanup::Cleanup::default(),
             savepoint: None,
             positions: None,
             channels: BTreeMap::new(),

@@ -210,7 +210,8 @@ impl Driver {
     }
 
     pub(super) fn collect_garbage(&self) {
-        if self.view.as_ref().is_some_and(|view| !view.is_copied) {
+        let is_due = || self.cleanup.is_due(self.runner.node.clock.instant());
+        if self.view.as_ref().is_some_and(|view| !view.is_copied || !is_due()) {
             return;
         }
         let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));

@@ -1,9 +1,14 @@
 //! The in-memory chunk cache.
 
 use std::hash::Hash;
+use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
+use rainstorm_base::time::Instant;
+
+/// A chunk is dropped if nobody has read it for this long. No node is told when the file of a chunk is deleted.
+const UNUSED: Duration = Duration::from_mins(5);
 
 /// A segmented LRU cache, bounded in bytes, that a large scan cannot flush. A chunk enters the
 /// probation segment, a quarter of the capacity, and is promoted on its second access.
@@ -26,7 +31,8 @@ pub struct CacheStats {
 
 #[derive(Debug)]
 struct Segment<K: Hash + Eq> {
-    entries: LruCache<K, Bytes>,
+    /// Each chunk, with the time at which it was last used.
+    entries: LruCache<K, (Bytes, Instant)>,
     held_bytes: usize,
     limit_bytes: usize,
 }
@@ -43,24 +49,27 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
     }
 
     /// Returns a cached chunk and records the access.
-    pub(crate) fn get(&mut self, key: &K) -> Option<Bytes> {
-        if let Some(bytes) = self.protected.entries.get(key) {
+    pub(crate) fn get(&mut self, key: &K, now: Instant) -> Option<Bytes> {
+        if let Some((bytes, used)) = self.protected.entries.get_mut(key) {
             self.hits += 1;
+            *used = now;
             return Some(bytes.clone());
         }
         let bytes = self.probation.remove(key)?;
         self.hits += 1;
-        for (demoted, bytes) in self.protected.insert(*key, bytes.clone()) {
-            self.probation.insert(demoted, bytes);
+        for (demoted, bytes) in self.protected.insert(*key, bytes.clone(), now) {
+            self.probation.insert(demoted, bytes, now);
         }
         Some(bytes)
     }
 
-    /// Inserts a chunk after a miss.
-    pub(crate) fn insert(&mut self, key: K, bytes: Bytes) {
+    /// Inserts a chunk after a miss, and drops the unused ones.
+    pub(crate) fn insert(&mut self, key: K, bytes: Bytes, now: Instant) {
         self.misses += 1;
+        self.probation.drop_unused(now);
+        self.protected.drop_unused(now);
         if !self.protected.entries.contains(&key) {
-            self.probation.insert(key, bytes);
+            self.probation.insert(key, bytes, now);
         }
     }
 
@@ -79,22 +88,28 @@ impl<K: Hash + Eq> Segment<K> {
     }
 
     /// Returns the evicted entries.
-    fn insert(&mut self, key: K, bytes: Bytes) -> Vec<(K, Bytes)> {
+    fn insert(&mut self, key: K, bytes: Bytes, now: Instant) -> Vec<(K, Bytes)> {
         self.held_bytes += bytes.len();
-        if let Some(before) = self.entries.put(key, bytes) {
+        if let Some((before, _)) = self.entries.put(key, (bytes, now)) {
             self.held_bytes -= before.len();
         }
         let mut left = Vec::new();
         while self.held_bytes > self.limit_bytes {
-            let Some((key, bytes)) = self.entries.pop_lru() else { break };
+            let Some((key, (bytes, _))) = self.entries.pop_lru() else { break };
             self.held_bytes -= bytes.len();
             left.push((key, bytes));
         }
         left
     }
 
+    fn drop_unused(&mut self, now: Instant) {
+        while self.entries.peek_lru().is_some_and(|(_, (_, used))| *used + UNUSED <= now) {
+            self.held_bytes -= self.entries.pop_lru().map_or(0, |(_, (bytes, _))| bytes.len());
+        }
+    }
+
     fn remove(&mut self, key: &K) -> Option<Bytes> {
-        let bytes = self.entries.pop(key)?;
+        let (bytes, _) = self.entries.pop(key)?;
         self.held_bytes -= bytes.len();
         Some(bytes)
     }
@@ -104,6 +119,8 @@ impl<K: Hash + Eq> Segment<K> {
 mod tests {
     use super::*;
 
+    const START: Instant = Instant::MIN;
+
     fn chunk(length: usize) -> Bytes {
         Bytes::from(vec![7; length])
     }
@@ -112,27 +129,39 @@ mod tests {
     fn memory_stays_within_the_limit() {
         let mut cache = ByteCache::new(1000);
         for key in 0..100 {
-            cache.insert(key, chunk(60));
-            cache.get(&(key / 2));
+            cache.insert(key, chunk(60), START);
+            cache.get(&(key / 2), START);
             assert!(cache.held_bytes() <= 1000);
         }
-        cache.insert(500, chunk(5000));
+        cache.insert(500, chunk(5000), START);
         assert!(cache.held_bytes() <= 1000);
-        assert_eq!(cache.get(&500), None);
+        assert_eq!(cache.get(&500, START), None);
+    }
+
+    #[test]
+    fn chunks_that_nobody_reads_any_more_are_dropped() {
+        let mut cache = ByteCache::new(100_000);
+        for minute in 0..100 {
+            let now = START + Duration::from_mins(minute);
+            cache.insert(minute, chunk(10), now);
+            cache.get(&(minute - minute % 2), now);
+            assert!(cache.get(&0, now).is_some());
+            assert!(cache.held_bytes() <= 70);
+        }
     }
 
     #[test]
     fn a_large_scan_leaves_the_hot_chunks() {
         let mut cache = ByteCache::new(1000);
         for key in 0..5 {
-            cache.insert(key, chunk(50));
-            cache.get(&key);
+            cache.insert(key, chunk(50), START);
+            cache.get(&key, START);
         }
         for key in 100..1000 {
-            cache.insert(key, chunk(50));
+            cache.insert(key, chunk(50), START);
         }
         for key in 0..5 {
-            assert!(cache.get(&key).is_some(), "chunk {key} was pushed out");
+            assert!(cache.get(&key, START).is_some(), "chunk {key} was pushed out");
         }
     }
 }

@@ -212,10 +212,11 @@ impl Replicas {
         id: ChunkId,
         read: impl Future<Output = Result<Bytes>>,
     ) -> Result<Bytes> {
-        if let Some(content) = lock(&self.cache).get(&id) {
+        if let Some(content) = lock(&self.cache).get(&id, self.clock.instant()) {
             return Ok(content);
         }
-        let keep = |content: &Bytes| lock(&self.cache).insert(id, content.clone());
+        let keep =
+            |content: &Bytes| lock(&self.cache).insert(id, content.clone(), self.clock.instant());
         reads.run(id, Box::pin(async { read.await.inspect(keep) })).await
     }
 

@@ -18,10 +18,13 @@ use crate::error::{FsError, Result};
 
 /// The size of the file header.
 pub(crate) const HEADER_BYTES: usize = 36;
-const FRAME_BYTES: usize = 20;
+/// The size of a frame without its payload.
+pub(crate) const FRAME_BYTES: usize = 20;
 const MARKER: [u8; 4] = *b"RSfr";
 /// Version 2 added appends and index chunks.
 const VERSION: u16 = 2;
+/// The payloads of a log of this version are [packed](super::packing).
+const PACKED_VERSION: u16 = 3;
 
 /// The kind of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +34,10 @@ pub(crate) enum FileKind {
 }
 
 impl FileKind {
+    fn version(self) -> u16 {
+        if self == Self::Log { PACKED_VERSION } else { VERSION }
+    }
+
     fn magic(self) -> [u8; 8] {
         match self {
             Self::Log => *b"RSTMLOG\0",
@@ -53,7 +60,7 @@ impl Header {
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&self.kind.magic());
-        bytes[8..10].copy_from_slice(&VERSION.to_le_bytes());
+        bytes[8..10].copy_from_slice(&self.kind.version().to_le_bytes());
         bytes[16..24].copy_from_slice(&self.salt.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.sequence.to_le_bytes());
         let crc = crc32c::crc32c(&bytes[..32]);
@@ -74,7 +81,7 @@ impl Header {
         }
         // Before the checksum: a newer header may have another layout.
         let version = u16::from_le_bytes([start[8], start[9]]);
-        if version > VERSION {
+        if version > kind.version() {
             return Err(newer(version));
         }
         let bytes = bytes.get(..HEADER_BYTES).ok_or_else(|| damaged("it has no header"))?;
@@ -86,6 +93,11 @@ impl Header {
         }
         Ok(Self { kind, salt: read_u64(bytes, 16), sequence: read_u64(bytes, 24) })
     }
+}
+
+/// Returns whether a log that begins with a valid header has packed payloads.
+pub(crate) fn is_packed(file: &[u8]) -> bool {
+    file[8..10] == PACKED_VERSION.to_le_bytes()
 }
 
 /// Appends a frame to `out`.

@@ -85,7 +85,7 @@ impl Journal {
 
     /// Returns whether it is time for a snapshot.
     pub(crate) fn is_long(&self) -> bool {
-        self.snapshot.is_none() && self.log.length() > self.snapshot_after_bytes
+        self.snapshot.is_none() && self.log.plain_length() > self.snapshot_after_bytes
     }
 
     /// Returns whether the disk is full, and a snapshot of `snapshot_bytes` would fit and would
@@ -158,7 +158,7 @@ impl Journal {
     /// Delays the next snapshot until the log has grown by its current size.
     fn postpone(&mut self, error: &FsError) {
         tracing::warn!(error = %error, "cannot write a snapshot of the SDFS metadata");
-        self.snapshot_after_bytes += self.log.length();
+        self.snapshot_after_bytes += self.log.plain_length();
     }
 }
 

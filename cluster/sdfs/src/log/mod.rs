@@ -11,6 +11,7 @@ mod driver;
 pub(crate) mod frame;
 pub(crate) mod image;
 pub(crate) mod journal;
+mod packing;
 mod proposals;
 pub(crate) mod replica;
 pub(crate) mod snapshot;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rainstorm_base::disk::{DiskFile, DiskRef};
 
-use super::frame::{FileKind, HEADER_BYTES, Header, encode_frame, scan};
+use super::frame::{FRAME_BYTES, FileKind, HEADER_BYTES, Header, encode_frame, is_packed, scan};
+use super::packing::{Packer, unpack};
 use crate::error::{FsError, Result};
 
 /// The write buffer shrinks back to this capacity after a large frame.
@@ -31,6 +32,10 @@ pub(crate) struct Wal {
     salt: u64,
     next_sequence: u64,
     length: u64,
+    /// The size of its frames before packing.
+    plain_length: u64,
+    /// `None` for a file that an earlier release has created.
+    packer: Option<Packer>,
     buffer: Vec<u8>,
 }
 
@@ -101,22 +106,41 @@ impl Wal {
             );
         }
         let next = header.sequence + frames.payloads.len() as u64;
-        let log = Self::at(disk, path.to_owned(), header.salt, next, frames.end as u64)
+        let mut log = Self::at(disk, path.to_owned(), header.salt, next, frames.end as u64)
             .and_then(|mut log| log.cut_tail().map(|()| log))
             .map_err(FsError::io(format!("open {name}")))?;
         let bytes = Bytes::from(bytes);
+        let mut payloads: Vec<_> =
+            frames.payloads.into_iter().map(|range| bytes.slice(range)).collect();
+        if is_packed(&bytes) {
+            payloads =
+                unpack(payloads).map_err(|error| FsError::corrupt(&name, error.to_string()))?;
+        } else {
+            log.packer = None;
+        }
+        log.plain_length +=
+            payloads.iter().map(|payload| (FRAME_BYTES + payload.len()) as u64).sum::<u64>();
         let skipped = first_needed.saturating_sub(header.sequence) as usize;
-        let payloads =
-            frames.payloads.into_iter().skip(skipped).map(|range| bytes.slice(range)).collect();
-        Ok((log, payloads))
+        Ok((log, payloads.into_iter().skip(skipped).collect()))
     }
 
     /// Appends a frame and syncs it.
     pub(crate) fn append(&mut self, payload: &[u8]) -> Result<(), AppendError> {
         self.buffer.clear();
         self.buffer.shrink_to(BUFFER_KEPT_BYTES);
-        encode_frame(self.salt, self.next_sequence, payload, &mut self.buffer);
-        self.write_buffer()?;
+        let packed = self.packer.as_mut().map(|packer| packer.pack(payload)).transpose();
+        let packed =
+            packed.map_err(FsError::io("compress a frame")).map_err(AppendError::Refused)?;
+        encode_frame(
+            self.salt,
+            self.next_sequence,
+            packed.as_deref().unwrap_or(payload),
+            &mut self.buffer,
+        );
+        // Later frames must not refer to one that is not stored.
+        self.write_buffer()
+            .inspect_err(|_| self.packer = self.packer.take().map(|_| Packer::default()))?;
+        self.plain_length += (FRAME_BYTES + payload.len()) as u64;
         self.file.sync().map_err(|error| {
             AppendError::Unknown(FsError::io(format!("sync {}", self.path.display()))(error))
         })?;
@@ -175,9 +199,9 @@ impl Wal {
         self.length == HEADER_BYTES as u64
     }
 
-    /// Returns the log's size in bytes.
-    pub(crate) fn length(&self) -> u64 {
-        self.length
+    /// Returns the size that the log has without packing, which decides how long its replay takes.
+    pub(crate) fn plain_length(&self) -> u64 {
+        self.plain_length
     }
 
     fn at(
@@ -188,7 +212,17 @@ impl Wal {
         length: u64,
     ) -> io::Result<Self> {
         let (file, disk) = (disk.open(&path)?, Arc::clone(disk));
-        let log = Self { disk, file, path, salt, next_sequence, length, buffer: Vec::new() };
+        let log = Self {
+            disk,
+            file,
+            path,
+            salt,
+            next_sequence,
+            length,
+            plain_length: HEADER_BYTES as u64,
+            packer: Some(Packer::default()),
+            buffer: Vec::new(),
+        };
         log.keep_reserve();
         Ok(log)
     }
@@ -221,5 +255,32 @@ mod tests {
         let (log, payloads) = Wal::open(&disk, &log.path, 1).unwrap();
         assert_eq!(payloads, [&b"before"[..], b"remove"]);
         assert!(disk.exists(&log.reserve()));
+    }
+
+    #[test]
+    fn similar_frames_take_little_space_across_refusals_and_restarts() {
+        let simulated = SimulatedDisk::default();
+        let disk = simulated.shared();
+        let noise: Vec<u8> =
+            (0..125_u8).flat_map(|seed| *blake3::hash(&[seed]).as_bytes()).collect();
+        let payload = |number: u8| [&noise[..], &[number]].concat();
+        let mut log = Wal::create(&disk, Path::new("/"), 1).unwrap();
+        let mut expected: Vec<_> = (0..50).map(payload).chain([vec![7; 300_000], vec![]]).collect();
+        for payload in &expected {
+            log.append(payload).unwrap();
+        }
+        disk.remove(&log.reserve()).unwrap();
+        simulated.set_space(Space { available_bytes: 1, total_bytes: 1 << 20 });
+        assert!(matches!(log.append(b"refused, and repeated"), Err(AppendError::Refused(_))));
+        simulated.set_space(Space { available_bytes: 1 << 19, total_bytes: 1 << 20 });
+        for next in [b"refused, and repeated".to_vec(), payload(50), payload(51)] {
+            log.append(&next).unwrap();
+            expected.push(next);
+            let (reopened, payloads) = Wal::open(&disk, &log.path, 2).unwrap();
+            assert_eq!(payloads, expected[1..]);
+            assert_eq!(reopened.plain_length(), log.plain_length());
+            log = reopened;
+        }
+        assert!(log.length - 300_000 < 5 * noise.len() as u64, "{}", log.length);
     }
 }

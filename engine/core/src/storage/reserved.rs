@@ -21,13 +21,16 @@ pub fn is_system_path(path: &Path) -> bool {
                 Some(
                     "default"
                         | "_dropped"
+                        | "_dropped_tables"
                         | "_http"
                         | "_leases"
                         | "_pages"
                         | "_positions"
                         | "_purges"
                         | "_secrets"
+                        | "_settings"
                         | "_status"
+                        | "_temporary"
                         | "_timeline"
                         | "_users"
                 ),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::TryStreamExt as _;
 use object_store::PutPayload;
 use object_store::memory::InMemory;
 

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::JobRunner;
+use super::cleanup::Cleanup;
 use super::committer::tables;
 use crate::nodes::workers::Workers;
 use crate::registry::job::Job;
@@ -70,6 +71,7 @@ pub(super) struct Outboxes {
     shift: AtomicUsize,
     /// Whether a publication has failed permanently.
     is_stuck: AtomicBool,
+    cleanup: Cleanup,
     /// The last request to each committer that may not have committed its output yet.
     postponed: Mutex<BTreeMap<OperatorId, PublishRequest>>,
 }
@@ -105,6 +107,7 @@ impl Outboxes {
             loss: Arc::default(),
             shift: AtomicUsize::new(0),
             is_stuck: AtomicBool::new(false),
+            cleanup: Cleanup::default(),
             postponed: Mutex::default(),
         }
     }
@@ -213,6 +216,8 @@ impl Outboxes {
         else {
             return Ok(());
         };
+        let began = self.clock.instant();
+        let is_cleanup_due = self.cleanup.is_due(began) || id.last;
         let sinks = self.sinks.iter().map(|(spec, outbox)| async move {
             let staged = committables.get(&spec.id).map_or(&[][..], Vec::as_slice);
             let request = PublishRequest {
@@ -229,6 +234,10 @@ impl Outboxes {
             tokio::select! {
                 published = self.publish_sink(spec, &request, staged) => published?,
                 () = self.mark_when_delayed(&staging, staged) => {}
+            }
+            // The sweep also removes the mark of a delay.
+            if !is_cleanup_due && self.clock.instant().since(began) < MARK_DELAY {
+                return Ok(());
             }
             self.patiently(spec, || staging.sweep(checkpoint, Attempt(own.attempt))).await
         });

@@ -65,7 +65,7 @@ impl Running {
         }
         let mut snapshot = self.snapshot(epoch)?;
         let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
-        tracing::debug!(epoch = epoch.0, elapsed_ms, "took a snapshot");
+        tracing::trace!(epoch = epoch.0, elapsed_ms, "took a snapshot");
         if let TaskInput::Gate(gate) = &self.input {
             snapshot.alignment = gate.alignment();
         }
