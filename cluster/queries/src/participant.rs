@@ -76,6 +76,7 @@ impl Participant {
     pub(crate) fn set_task(self: &Arc<Self>, request: &SetTaskRequest) {
         let TaskId { stage, subtask } = request.task.unwrap_or_default();
         let share = Share { number: subtask as usize, of: request.tasks.max(1) as usize };
+        self.execution.limit_batch_rows(request.batch_rows as usize);
         let task = self.prepare(&request.plan, share).map_err(QueryError::from);
         self.tasks.send_modify(|tasks| drop(tasks.insert((stage, subtask), task)));
     }
@@ -87,7 +88,7 @@ impl Participant {
     ) -> Result<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)> {
         let plan = self.execution.stage(self.codec.decode(plan)?, share)?;
         let place = DistributedTaskContext { task_index: share.number, task_count: share.of };
-        let config = self.execution.config().clone().with_extension(Arc::new(place));
+        let config = self.execution.config().with_extension(Arc::new(place));
         let context = TaskContext::default()
             .with_session_config(config.with_distributed_channel_resolver(self.channels()))
             .with_runtime(Arc::clone(self.execution.runtime()));
@@ -161,6 +162,7 @@ impl Channel {
             task: Some(task_id(task.task_key)),
             tasks: task.task_count as u32,
             plan: participant.codec.encode(plan)?,
+            batch_rows: participant.execution.batch_rows() as u32,
         };
         if self.is_local {
             participant.set_task(&request);

@@ -15,6 +15,14 @@ use super::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 /// Rows above this size are wide.
 pub(crate) const WIDE_ROW_BYTES: usize = 4 << 10;
 
+/// Returns the mean size of the rows in a batch, if those are wide.
+pub fn wide_row_bytes(rows: &RecordBatch) -> Option<usize> {
+    // The size of the buffers is quicker to find.
+    let count = rows.num_rows().max(1);
+    let may_be_wide = rows.get_array_memory_size() > count * WIDE_ROW_BYTES;
+    may_be_wide.then(|| row_bytes(rows) / count).filter(|bytes| *bytes > WIDE_ROW_BYTES)
+}
+
 /// If a batch is large because its rows are wide, returns how many of the first make a batch of the
 /// usual size. That is at least one row, and not all of them.
 pub fn first_rows(rows: &RecordBatch) -> Option<usize> {

@@ -16,7 +16,7 @@ use parquet::arrow::arrow_reader::{
 use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
 use parquet::errors::Result;
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
-use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, target_batch_bytes};
 
 use super::direct::{GroupDecoder, Layout};
 use super::fetch::ParquetBytes;
@@ -239,11 +239,15 @@ fn selection_of(parts: impl IntoIterator<Item = BooleanBuffer>) -> RowSelection 
 fn fitting_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     let groups = metadata.row_groups().iter();
     let group_rows = |group: &RowGroupMetaData| {
-        let bytes = leaves.iter().map(|leaf| group.column(*leaf).uncompressed_size()).sum::<i64>();
-        (TARGET_BATCH_BYTES as i64).saturating_mul(group.num_rows()) / bytes.max(1)
+        let decoded_bytes = |leaf: &usize| {
+            let column = group.column(*leaf);
+            column.uncompressed_size().max(column.unencoded_byte_array_data_bytes().unwrap_or(0))
+        };
+        let bytes = leaves.iter().map(decoded_bytes).sum::<i64>();
+        (target_batch_bytes() as i64).saturating_mul(group.num_rows()) / bytes.max(1)
     };
     let rows = groups.filter(|group| group.num_rows() > 0).map(group_rows).min();
-    // Encoded values can be far smaller than decoded ones.
+    // Not every writer records the size of decoded values, which can be far larger than encoded ones.
     rows.unwrap_or(i64::MAX).clamp(1, 8 * TARGET_BATCH_ROWS as i64) as usize
 }
 

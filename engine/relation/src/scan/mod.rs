@@ -23,6 +23,7 @@ use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::holds_floats;
 use tokio::sync::OnceCell;
@@ -31,7 +32,7 @@ use super::change::retractions_first;
 use super::part::Part;
 use super::rows::columns::{columns_where, conform, has_column, nullable, union};
 use super::rows::filter::{Filter, Selector};
-use super::rows::input::Input;
+use super::rows::input::{Batches, Input};
 use super::rows::{Limits, cancel, keep_last};
 use super::snapshot::Snapshot;
 use super::stored::file_table::FileTable;
@@ -40,7 +41,7 @@ use super::stored::files::{Files, Role, StoredFile};
 /// The most rows of a small snapshot, and its most bytes as a multiple of the inline limit.
 const SMALL_ROWS: u64 = 64 << 10;
 const SMALL_INLINE_LIMITS: u64 = 4;
-/// How many files of a small snapshot are read at once.
+/// How many files of a small snapshot are read at once. They are fewer under a low memory limit.
 const READS_AT_ONCE: usize = 8;
 
 /// What a reader wants of a relation.
@@ -166,10 +167,14 @@ impl Scan {
             if !self.is_small() {
                 return Ok::<_, Error>(Input::read_all(inputs, &columns));
             }
-            let whole = move |input: Input| input.read(&columns).try_collect::<Vec<Batch>>();
-            let read = stream::iter(inputs).map(whole).buffered(READS_AT_ONCE);
-            let batches = |all: Vec<Batch>| stream::iter(all.into_iter().map(Ok::<_, Error>));
-            Ok(read.map_ok(batches).try_flatten().boxed())
+            // Small files may have large rows, so only the first batch of each is read ahead.
+            let start = move |input: Input| input.read(&columns).into_future();
+            let started = stream::iter(inputs).map(start).buffered(buffer_bytes(READS_AT_ONCE));
+            let batches = |(first, rest): (Option<Result<Batch>>, Batches)| {
+                let has_rest = first.is_some();
+                stream::iter(first).chain(stream::iter(has_rest.then_some(rest)).flatten())
+            };
+            Ok(started.flat_map(batches).boxed())
         };
         let rows = move |batch: Result<Batch>| conform(batch?.rows(), &output);
         stream::once(batches).try_flatten().map(rows).boxed()

@@ -43,9 +43,10 @@ pub(super) fn instrument(
     plan: Arc<dyn ExecutionPlan>,
     cancelled: &CancellationToken,
     memory: &Arc<MemoryBudget>,
+    batch_rows: usize,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     // The result is encoded for a client or a sink.
-    wrapped(plan, Reader::Copying, cancelled, memory)
+    wrapped(plan, Reader::Copying, cancelled, memory, batch_rows)
 }
 
 fn wrapped(
@@ -53,10 +54,11 @@ fn wrapped(
     reader: Reader,
     cancelled: &CancellationToken,
     memory: &Arc<MemoryBudget>,
+    batch_rows: usize,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let inputs = plan.children().into_iter().zip(Reader::of_inputs(&plan));
-    let inputs =
-        inputs.map(|(input, reader)| wrapped(Arc::clone(input), reader, cancelled, memory));
+    let inputs = inputs
+        .map(|(input, reader)| wrapped(Arc::clone(input), reader, cancelled, memory, batch_rows));
     let inputs = inputs.collect::<Result<Vec<_>>>()?;
     if !inputs.is_empty() {
         plan = plan.replace_children(inputs, KEEP)?;
@@ -70,7 +72,8 @@ fn wrapped(
             Arc::new(ProjectionExec::try_new(exprs, Arc::clone(projection.input()))?)
         } else if let Some(filter) = plan.downcast_ref::<FilterExec>() {
             let predicate = expression(&show_comparisons(filter.predicate()), memory);
-            Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?)
+            let filter = FilterExecBuilder::from(filter).with_predicate(predicate);
+            Arc::new(filter.with_batch_size(batch_rows).build()?)
         } else if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
             let calls: Vec<_> = aggregate.aggr_expr().iter().map(|it| call(it, memory)).collect();
             Arc::new(aggregate.with_new_aggr_exprs(calls))

@@ -27,6 +27,7 @@ use rainstorm_functions::{is_current_time, with_current_time};
 use rainstorm_macros::boxed;
 use tokio_util::sync::CancellationToken;
 
+use super::batch_rows::BatchRows;
 use super::memory::BudgetPool;
 use super::order::shows_order;
 use super::shared_scan::SharedScan;
@@ -75,6 +76,7 @@ pub struct Execution {
     cancelled: CancellationToken,
     pool: Arc<BudgetPool>,
     config: SessionConfig,
+    batch_rows: Arc<BatchRows>,
     runtime: Arc<RuntimeEnv>,
 }
 
@@ -96,12 +98,23 @@ impl Execution {
             .with_memory_pool(Arc::clone(&pool) as _)
             .with_disk_manager_builder(disk)
             .build_arc()?;
-        Ok(Self { connectors, counts, memory, cancelled, pool, config, runtime })
+        let batch_rows = Arc::new(BatchRows::new(config.batch_size()));
+        Ok(Self { connectors, counts, memory, cancelled, pool, config, batch_rows, runtime })
     }
 
     /// Returns the settings of its operators.
-    pub fn config(&self) -> &SessionConfig {
-        &self.config
+    pub fn config(&self) -> SessionConfig {
+        self.config.clone().with_batch_size(self.batch_rows())
+    }
+
+    /// Returns the most rows in a batch. Planning lowers that for wide rows.
+    pub fn batch_rows(&self) -> usize {
+        self.batch_rows.get()
+    }
+
+    /// Adopts the [`batch_rows`](Self::batch_rows) of the process that has planned the query.
+    pub fn limit_batch_rows(&self, rows: usize) {
+        self.batch_rows.lower_to(rows);
     }
 
     /// Returns the memory pool and the spill files of its operators.
@@ -142,8 +155,11 @@ impl Execution {
             .with_runtime_env(Arc::clone(&self.runtime))
             .build();
         // This also records the query's start time.
-        let state = SessionContext::new_with_state(state).state();
-        Ok((physical_plan(&plan, &state).await?, state))
+        let mut state = SessionContext::new_with_state(state).state();
+        let plan = physical_plan(&plan, &state).await?;
+        self.batch_rows.fit().await;
+        *state.config_mut() = state.config().clone().with_batch_size(self.batch_rows());
+        Ok((plan, state))
     }
 
     /// Makes a stage of a plan ready to run, with one share of each of its tables.
@@ -164,7 +180,9 @@ impl Execution {
 
     fn instrumented(&self, plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
         let plan = window_memory::counted(plan)?;
-        replay::with_kept_inputs(error_context::instrument(plan, &self.cancelled, &self.memory)?)
+        let plan =
+            error_context::instrument(plan, &self.cancelled, &self.memory, self.batch_rows())?;
+        replay::with_kept_inputs(plan)
     }
 
     /// Turns the panics of a stream into errors, and explains a lack of memory.
@@ -193,7 +211,8 @@ impl Execution {
             };
             let table =
                 BatchTable::counting(spec.clone(), self.connectors.clone(), self.counts.clone())?;
-            scan.source = provider_as_source(Arc::new(table.read_by(workers, in_order)));
+            scan.source =
+                provider_as_source(Arc::new(table.read_by(workers, in_order, &self.batch_rows)));
             Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
         })?;
         Ok(replaced.data)

@@ -4,6 +4,7 @@
 //! memory counts against the job's budget, and sorts, aggregates and joins spill to disk. Each query runs
 //! on its own threads, and is cancelled when its future or stream is dropped.
 
+mod batch_rows;
 mod cancel;
 mod computed_keys;
 mod counting_join;

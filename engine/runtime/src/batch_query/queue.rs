@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use rainstorm_core::Result;
-use rainstorm_core::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::connector::{
+    Divisible, PieceSize, Pieces, Read, SourceRef, Split, SplitReader,
+};
 use tokio::sync::Mutex;
 
 use super::read_ahead::{ReadAhead, join};
@@ -16,6 +19,30 @@ pub(super) struct Queue {
     rest: Mutex<Rest>,
     /// If it is set, it has all splits.
     ahead: Option<Mutex<ReadAhead>>,
+    /// The first part, if that was opened in advance.
+    peeked: Mutex<Option<Result<Option<Part>>>>,
+}
+
+/// The reader of a split or piece.
+pub(super) struct Part {
+    pub(super) reader: Box<dyn SplitReader>,
+    /// The result of its first read, if that has happened.
+    first: Option<Result<Read>>,
+}
+
+impl Part {
+    pub(super) async fn read(&mut self) -> Result<Read> {
+        match self.first.take() {
+            Some(read) => read,
+            None => self.reader.read().await,
+        }
+    }
+}
+
+impl std::fmt::Debug for Queue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Queue").finish_non_exhaustive()
+    }
 }
 
 struct Rest {
@@ -43,6 +70,7 @@ impl Queue {
             divisible: divisible.map(|divisible| (divisible, size)),
             rest: Mutex::new(Rest { splits: splits.into_iter(), pieces: None }),
             ahead: None,
+            peeked: Mutex::default(),
         }
     }
 
@@ -61,8 +89,31 @@ impl Queue {
         self.divisible.is_some()
     }
 
-    /// Returns a reader for the next part, or `None` if all have been taken.
-    pub(super) async fn next(&self) -> Result<Option<Box<dyn SplitReader>>> {
+    /// Returns the mean width of the first rows. Those rows, or an error, stay for the first reader.
+    pub(super) async fn peek_row_bytes(&self) -> Option<usize> {
+        let mut part = self.next().await;
+        let mut width = None;
+        if let Ok(Some(part)) = &mut part {
+            let read = part.read().await;
+            if let Ok(Read::Rows(rows)) = &read {
+                width = row_bytes(rows).checked_div(rows.num_rows());
+            }
+            part.first = Some(read);
+        }
+        *self.peeked.lock().await = Some(part);
+        width
+    }
+
+    /// Returns the next part, or `None` if all have been taken.
+    pub(super) async fn next(&self) -> Result<Option<Part>> {
+        let peeked = self.peeked.lock().await.take();
+        match peeked {
+            Some(part) => part,
+            None => Ok(self.open_next().await?.map(|reader| Part { reader, first: None })),
+        }
+    }
+
+    async fn open_next(&self) -> Result<Option<Box<dyn SplitReader>>> {
         if let Some(ahead) = &self.ahead {
             let Some(reader) = ahead.lock().await.next().await? else { return Ok(None) };
             return join(reader).await.map(Some);

@@ -62,7 +62,7 @@ impl SharedScan {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let source = connector::source(&self.scan.spec, context)?;
         let own = self.scan.splits.iter().skip(share.number).step_by(share.of).cloned();
-        self.scan.readers(&source, own.collect(), self.scan.parallelism, context, counts)
+        self.scan.readers(&source, own.collect(), self.scan.parallelism, context, counts, None)
     }
 }
 

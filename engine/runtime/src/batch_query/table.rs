@@ -16,6 +16,8 @@ use rainstorm_core::connector::{self, ConnectorContext};
 use rainstorm_core::graph::{RowCheck, SourceSpec};
 use rainstorm_core::{Error, Result};
 
+use super::batch_rows::BatchRows;
+use super::queue::Queue;
 use super::shared_scan::SharedScan;
 use super::table_counts::TableCounts;
 use super::table_scan::{TableScan, output_of};
@@ -32,6 +34,8 @@ pub struct BatchTable {
     in_order: bool,
     /// The number of workers that share it, unless this process reads all of it.
     workers: Option<usize>,
+    /// Samples its rows, if it belongs to an [`Execution`](super::Execution).
+    batch_rows: Option<Arc<BatchRows>>,
 }
 
 impl BatchTable {
@@ -56,12 +60,17 @@ impl BatchTable {
         if !connector::source(&spec, &context)?.bounded() {
             return Err(Error::Invalid(format!("table '{}' is unbounded", spec.table)));
         }
-        Ok(Self { spec, context, counts, in_order: false, workers: None })
+        Ok(Self { spec, context, counts, in_order: false, workers: None, batch_rows: None })
     }
 
     /// Sets the readers. With `in_order`, each split has a single one, to preserve the order of its rows.
-    pub(super) fn read_by(self, workers: Option<usize>, in_order: bool) -> Self {
-        Self { in_order, workers, ..self }
+    pub(super) fn read_by(
+        self,
+        workers: Option<usize>,
+        in_order: bool,
+        batch_rows: &Arc<BatchRows>,
+    ) -> Self {
+        Self { in_order, workers, batch_rows: Some(Arc::clone(batch_rows)), ..self }
     }
 
     /// Returns the source with projection pushdown if possible, and the projection that remains to
@@ -115,8 +124,19 @@ impl TableProvider for BatchTable {
             TableScan { spec, kept, splits, limit, in_order: self.in_order, parallelism };
         let Some(workers) = self.workers else {
             let splits = std::mem::take(&mut scan.splits);
-            return scan.readers(&source, splits, 1, &self.context, &self.counts);
+            return scan.readers(
+                &source,
+                splits,
+                1,
+                &self.context,
+                &self.counts,
+                self.batch_rows.as_deref(),
+            );
         };
+        if let Some(batch_rows) = &self.batch_rows {
+            let first = scan.splits.iter().take(1).cloned().collect();
+            batch_rows.sample_copy(Queue::new(&source, first, workers, false), &scan.spec.schema);
+        }
         let bytes = scan.splits.iter().map(|split| source.split_bytes(split)).sum();
         if !self.in_order {
             scan.splits = cut_evenly(&source, scan.splits, workers).await?;

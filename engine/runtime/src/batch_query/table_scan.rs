@@ -15,15 +15,14 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::TryStreamExt;
 use rainstorm_core::batch::Batch;
-use rainstorm_core::connector::{
-    ConnectorContext, Read, RowDetails, SourceRef, Split, SplitReader,
-};
+use rainstorm_core::connector::{ConnectorContext, Read, RowDetails, SourceRef, Split};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, Result};
 use tracing::{Instrument as _, Span};
 
-use super::queue::Queue;
+use super::batch_rows::BatchRows;
+use super::queue::{Part, Queue};
 use super::table_counts::TableCounts;
 use super::{disk, read_ahead};
 use crate::operator::{self, Operator, OperatorContext, Output};
@@ -64,6 +63,7 @@ impl TableScan {
         partitions_min: usize,
         context: &ConnectorContext,
         counts: &TableCounts,
+        batch_rows: Option<&BatchRows>,
     ) -> DataFusionResult<Arc<dyn ExecutionPlan>> {
         let schema = self.schema()?;
         let parallelism = self.parallelism;
@@ -73,6 +73,7 @@ impl TableScan {
         } else {
             Queue::new(source, splits, parallelism, self.in_order)
         });
+        batch_rows.inspect(|rows| rows.sample(&queue, &self.spec.schema));
         let readers = if queue.has_pieces() { parallelism } else { parallelism.min(splits_max) };
         let spec = Arc::new(self.spec.clone());
         let partition = |_| -> Arc<dyn PartitionStream> {
@@ -155,7 +156,7 @@ struct Reading {
     queue: Arc<Queue>,
     /// Whether the partition was executed before, which consumed the queue.
     is_again: bool,
-    reader: Option<Box<dyn SplitReader>>,
+    reader: Option<Part>,
     /// The reader's memory.
     memory: MemoryReservation,
     row_filter: Option<RowFilter>,
@@ -172,7 +173,7 @@ struct Reading {
 impl Reading {
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
         loop {
-            let Some(reader) = &mut self.reader else {
+            let Some(part) = &mut self.reader else {
                 if self.is_again {
                     return Err(Error::Internal("a table is read twice by one plan".to_owned()));
                 }
@@ -185,7 +186,8 @@ impl Reading {
                 }
                 continue;
             };
-            let read = reader.read().await?;
+            let read = part.read().await?;
+            let reader = &mut part.reader;
             let (details, skipped) = (reader.take_details(), reader.skipped_rows());
             self.counts.note(&self.spec.table, reader.take_notes());
             self.counts.note(&self.spec.table, details.notes());

@@ -1,5 +1,6 @@
 //! Batch queries. The leader answers the small ones itself, and [`workers`] the large ones.
 
+mod results;
 mod workers;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,6 +29,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 use rainstorm_runtime::batch_query;
 
+use self::results::{ResultMemory, Results};
 use self::workers::OnWorkers;
 pub(crate) use self::workers::QueryWorkers;
 use crate::direct::IndexedRows;
@@ -62,6 +64,7 @@ pub(crate) struct BatchStep<'a> {
 /// Runs batch queries. The engine gives each one its own threads.
 pub(crate) struct BatchQueries {
     statements: Arc<Statements>,
+    results: Results,
     pub(crate) workers: Arc<QueryWorkers>,
 }
 
@@ -69,6 +72,7 @@ impl BatchQueries {
     pub(crate) fn new(statements: &Arc<Statements>, node: &Context, workers: &Workers) -> Self {
         Self {
             statements: Arc::clone(statements),
+            results: Results::new(&node.clock),
             workers: Arc::new(QueryWorkers::new(node, workers)),
         }
     }
@@ -104,11 +108,11 @@ impl BatchQueries {
             return show(events, Arc::new(schema), vec![rows]).await;
         }
         if let Some(running) = Box::pin(self.workers.start(step, events)).await? {
-            return Box::pin(step.relay(running, rows_out, events)).await;
+            return Box::pin(step.relay(running, self.results.open(), rows_out, events)).await;
         }
         let memory = Arc::new(MemoryBudget::in_process(step.memory_budget_bytes));
         if !step.analyzed {
-            return step.send_result(&memory, rows_out, events).await;
+            return step.send_result(&memory, &self.results, rows_out, events).await;
         }
         let text = batch_query::analyze(step.query, step.connectors, &memory).await;
         let mut lines = vec![text.map_err(Error::of_query)?];
@@ -156,21 +160,29 @@ impl BatchStep<'_> {
     async fn send_result(
         &self,
         memory: &Arc<MemoryBudget>,
+        results: &Results,
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<(), Stop> {
         let (skipped_rows, notes) = (Arc::new(AtomicU64::new(0)), Arc::default());
-        let rows =
-            batch_query::run_noting(self.query, self.connectors, &skipped_rows, &notes, memory);
-        let mut rows = rows.await.map_err(Error::of_query)?;
-        self.start_rows(&rows.schema(), events).await?;
+        let first = async {
+            let rows =
+                batch_query::run_noting(self.query, self.connectors, &skipped_rows, &notes, memory);
+            let mut rows = rows.await.map_err(Error::of_query)?;
+            self.start_rows(&rows.schema(), events).await?;
+            Ok::<_, Stop>((rows.try_next().await, rows))
+        };
+        let (mut next, mut rows) = results.begin(first).await?;
+        let mut result = results.open();
         loop {
-            let batch = rows.try_next().await;
             // A warning comes first, because it may explain an error.
-            send_warnings(&notes, matches!(batch, Ok(None)), self.quoting, events).await?;
-            let Some(batch) = batch.map_err(Error::of_query)? else { break };
+            send_warnings(&notes, matches!(next, Ok(None)), self.quoting, events).await?;
+            let Some(batch) = next.map_err(Error::of_query)? else { break };
+            result.count(&batch)?;
             send_rows(events, &batch).await?;
             rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
+            drop(batch);
+            next = rows.try_next().await;
         }
         finish_rows(skipped_rows.load(Ordering::Relaxed), events).await
     }
@@ -179,6 +191,7 @@ impl BatchStep<'_> {
     async fn relay(
         &self,
         running: OnWorkers,
+        mut result: ResultMemory<'_>,
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<(), Stop> {
@@ -192,6 +205,7 @@ impl BatchStep<'_> {
         }
         while let Ok(Some(batch)) = &next {
             if batch.num_rows() > 0 {
+                result.count(batch)?;
                 send_rows(events, batch).await?;
                 rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
             }

@@ -206,16 +206,14 @@ impl Executor<'_> {
             None if are_files_small() => snapshot.read(&read.relation.schema, self.context),
             None => return Err(Declined),
         };
-        let (mut all, mut count) = (Vec::new(), 0);
+        let (mut all, mut count, mut bytes) = (Vec::new(), 0, 0);
         while let Some(rows) = batches.try_next().await? {
-            count += rows.num_rows();
-            (count <= rows_max).then_some(()).ok_or(Declined)?;
             let columns = read.columns.iter().map(|column| Arc::clone(rows.column(*column)));
-            all.push(record_batch(Arc::clone(&read.schema), columns.collect(), rows.num_rows())?);
+            let rows = record_batch(Arc::clone(&read.schema), columns.collect(), rows.num_rows())?;
+            (count, bytes) = (count + rows.num_rows(), bytes + row_bytes(&rows));
+            (count <= rows_max && bytes <= self.limits.bytes).then_some(()).ok_or(Declined)?;
+            all.push(rows);
         }
-        (all.iter().map(row_bytes).sum::<usize>() <= self.limits.bytes)
-            .then_some(())
-            .ok_or(Declined)?;
         let mut rows = concat_batches(&read.schema, &all)?;
         if !sorted.is_empty() {
             rows = take_record_batch(&rows, &order_by(&rows, sorted, None)?)?;

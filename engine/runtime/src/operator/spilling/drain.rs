@@ -193,7 +193,7 @@ impl Spilling {
         self.progress = drain.start.clone();
         self.rebuild(drain.carried[0].clone())?;
         // The other half is for the state that the input adds.
-        let room = self.decoded_bytes(self.account.allowance().max(self.account.share()) / 2);
+        let room = self.decoded_bytes(self.allowance().max(self.account.share()) / 2);
         let plan = self.spilled.plan(&drain.demand, span, room)?;
         let is_one_key = plan.bytes > room;
         if is_one_key {

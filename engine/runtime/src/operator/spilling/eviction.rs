@@ -149,7 +149,7 @@ impl Spilling {
     /// Restores a checkpoint. A large one is restored piece by piece. Once it no longer fits, all
     /// of it goes to disk, because the rows of a key may be in any piece.
     pub(super) fn restore_within_budget(&mut self, state: &StateReader) -> Result<()> {
-        let room = self.decoded_bytes(self.account.allowance());
+        let room = self.decoded_bytes(self.allowance());
         if state.own_bytes().is_some_and(|bytes| bytes <= room) {
             self.resident.restore(state)?;
             return self.account().map(drop);

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use rainstorm_core::Result;
-use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::wide::wide_row_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::OperatorNode;
 use rainstorm_core::memory::{MemoryBudget, Spiller};
 use rainstorm_core::time::{TimestampMs, Watermark};
@@ -50,6 +51,8 @@ pub(crate) struct Spilling {
     is_overdue: bool,
     /// The memory that state takes in the operator, as a multiple of its decoded size.
     expansion: f64,
+    /// The largest mean size of the rows in a batch of its input, if those were wide.
+    wide_row_bytes: usize,
     /// The resident state is not evicted below this size, because one key needs that much.
     floor_bytes: usize,
     /// The tables, with their versions, in which the last snapshot has slots of a resident operator.
@@ -103,6 +106,7 @@ impl Spilling {
             unsent_watermark: None,
             is_overdue: false,
             expansion: eviction::ASSUMED_EXPANSION,
+            wide_row_bytes: 0,
             floor_bytes: 0,
             saved_tables: BTreeSet::new(),
             has_stale_slots: false,
@@ -111,9 +115,16 @@ impl Spilling {
         }
     }
 
+    /// Returns how much the resident state may take. Operators write a fixed number of rows at a time, and
+    /// those are encoded again, so wide rows need room for two copies of a batch.
+    fn allowance(&self) -> usize {
+        let allowance = self.account.allowance();
+        allowance.saturating_sub(2 * TARGET_BATCH_ROWS * self.wide_row_bytes).max(allowance / 3)
+    }
+
     /// Returns by how much the resident state may grow; `None` if it must be evicted.
     fn free_bytes(&self) -> Option<usize> {
-        self.account.allowance().max(self.floor_bytes).checked_sub(self.resident.memory_bytes())
+        self.allowance().max(self.floor_bytes).checked_sub(self.resident.memory_bytes())
     }
 
     /// Charges the memory to the budget. Growth that is about to be evicted is left out, because
@@ -165,6 +176,7 @@ impl Operator for Spilling {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
+        self.wide_row_bytes = self.wide_row_bytes.max(wide_row_bytes(batch.rows()).unwrap_or(0));
         self.accept(Event::Rows { port, batch, now }, out).map(drop)
     }
 
