@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::stream::{self, Stream};
 use rainstorm_base::time::{Clock as _, SystemClock};
+use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -24,6 +25,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const PENDING_MAX: usize = 1024;
 /// The pause after a failed `accept`, for example when too many files are open.
 const PAUSE: Duration = Duration::from_millis(100);
+/// A connection is probed after this much silence, and closed if that many probes get no answer.
+const KEEP_ALIVE_IDLE: Duration = Duration::from_secs(30);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const KEEP_ALIVE_PROBES: u32 = 3;
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 22;
 
@@ -149,5 +154,32 @@ async fn accept(
     let (connection, peer) = listener.accept().await?;
     // Small replies, such as credits and single rows, must not be delayed. A failure only costs time.
     let _ = connection.set_nodelay(true);
+    if let Err(error) = keep_alive(&connection) {
+        tracing::debug!(%error, %peer, "a connection has no keep-alive probes");
+    }
     Ok((connection, peer, permit))
+}
+
+/// Makes the kernel close a connection whose peer has vanished, which frees the locks of its session.
+fn keep_alive(connection: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(connection, KEEP_ALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(connection, KEEP_ALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepcnt(connection, KEEP_ALIVE_PROBES)?;
+    Ok(sockopt::set_socket_keepalive(connection, true)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_peer_is_given_up_within_a_minute() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (socket, ..) = accept(&listener, &Arc::new(Semaphore::new(1))).await.unwrap();
+        assert!(sockopt::socket_keepalive(&socket).unwrap());
+        let probes =
+            sockopt::tcp_keepintvl(&socket).unwrap() * sockopt::tcp_keepcnt(&socket).unwrap();
+        assert_eq!(sockopt::tcp_keepidle(&socket).unwrap() + probes, Duration::from_mins(1));
+    }
 }
