@@ -93,6 +93,7 @@ mod subquery;
 pub mod syntax;
 mod system_tables;
 mod table_options;
+mod temporary;
 #[doc(hidden)]
 pub mod transaction;
 pub mod types;
@@ -116,7 +117,11 @@ pub use planner::{Followed, table_of_generation};
 #[doc(hidden)]
 pub use privileges::{Accounts, Audience, Needs};
 #[doc(hidden)]
-pub use stored::{CatalogFiles, StoredCatalog, to_definitions, to_document, to_script};
+pub use stored::{
+    CatalogFiles, StoredCatalog, dropped_tables, to_definitions, to_document, to_script,
+};
+#[doc(hidden)]
+pub use temporary::is_temporary_directory;
 // Linking the engine registers the built-in connectors and formats.
 #[cfg(test)]
 use rainstorm_engine as _;

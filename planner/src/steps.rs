@@ -35,6 +35,10 @@ pub const WHOLE_RESULT: &str = "whole result";
 #[doc(hidden)]
 pub const FOR_DISPLAY: &str = "rainstorm.for-display";
 
+/// For how long a new cluster keeps the files of dropped tables.
+#[doc(hidden)]
+pub const DROPPED_TABLE_RETENTION: Duration = Duration::from_hours(7 * 24);
+
 /// A SQL script with the context that is needed to interpret it.
 #[derive(Debug, Clone, Default)]
 pub struct Script {
@@ -194,6 +198,12 @@ pub enum PipelineStep {
     Status(PipelineId),
     /// RESET WATERMARK.
     ResetWatermark(PipelineId),
+    /// Names a dropped table. If the same script has created it, no commit of the catalog records it.
+    Dropped(rainstorm_catalog::DroppedTable),
+    /// Confirms a table that UNDROP has put back. The master keeps its directory from expiring meanwhile.
+    Undrop(Purge),
+    /// Sets for how long the files of dropped tables are kept. With `None`, they never expire.
+    SetRetention(Option<Duration>),
     /// Ends the session with this id.
     TerminateSession(i64),
     /// Waits until a shared source has acted on the catalog.

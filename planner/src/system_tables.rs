@@ -19,7 +19,7 @@ const LOGS: &str = "rainstorm.logs";
 const SESSIONS: &str = "rainstorm.sessions";
 
 /// The tables whose rows the cluster supplies when a query runs.
-const OF_CLUSTER: [(&str, &str); 14] = [
+const OF_CLUSTER: [(&str, &str); 15] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
@@ -39,6 +39,8 @@ const OF_CLUSTER: [(&str, &str); 14] = [
     ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
          alignment_ms BIGINT, state_bytes BIGINT, written_bytes BIGINT, error STRING"),
     ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),
+    ("rainstorm.dropped_tables", "name STRING, owner STRING, dropped TIMESTAMP(3), expires TIMESTAMP(3), size BIGINT,
+         path STRING, kept_by STRING"),
     ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
     ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,

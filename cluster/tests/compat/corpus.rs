@@ -145,6 +145,7 @@ items! {
     views_with_version_5_of_sql_semantics_continue: "0.5.0-semantics/orders_and_errors",
     large_groups_and_time_marks_continue: "0.5.0-groups/large_groups",
     divided_views_continue: "0.5.0-divided/divided_views",
+    dropped_and_temporary_tables_are_kept: "0.5.0-dropped/dropped_tables",
     results_keep_their_descriptions: "0.5.0-results/results",
     updating_windows_continue: "0.5.0-windows/updating_windows",
     views_of_0_4_0_keep_results_that_were_corrected: "a452bad0/orders_and_errors",

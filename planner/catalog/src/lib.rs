@@ -18,13 +18,14 @@ pub mod syntax;
 
 pub use self::definition::{
     AddedColumn, Attributes, CATALOG_NAME, CATALOG_TABLE, CatalogTable, Column, ColumnDeclaration,
-    ColumnKind, Constraints, Declarations, Deferral, Draft, ExternalCatalog, ExternalTables,
-    ForeignKey, FunctionDefinition, GenerationId, Identity, Index, IndexDeclaration, IndexOrder,
-    KeyValue, Layout, Materialization, MaterializedView, Metadata, Mirror, NextLayout, Obstacles,
-    OnError, PinnedColumns, ROW_ID, ReferentialAction, Relation, RelationKind, RenamedInput,
-    Sequence, SequenceOptions, SharedSource, SinkTarget, TableDefinition, TableKind, Uniqueness,
-    ViewDefinition, ViewDetails, Waiting, default_clauses, has_upserts, input_function,
-    lines_sink_of, metadata_sql, sink_of, stored_sink_of, text_sql, undeclared,
+    ColumnKind, Constraints, Declarations, Deferral, Draft, DroppedTable, ExternalCatalog,
+    ExternalTables, ForeignKey, FunctionDefinition, GenerationId, Identity, Index,
+    IndexDeclaration, IndexOrder, KeyValue, Layout, Materialization, MaterializedView, Metadata,
+    Mirror, NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, ReferentialAction, Relation,
+    RelationKind, RenamedInput, Sequence, SequenceOptions, SharedSource, SinkTarget,
+    TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails, Waiting, default_clauses,
+    has_upserts, input_function, lines_sink_of, metadata_sql, sink_of, stored_sink_of, text_sql,
+    undeclared,
 };
 pub use self::names::{
     DATABASE, DEFAULT_CATALOG, DEFAULT_DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public,

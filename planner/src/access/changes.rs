@@ -11,7 +11,9 @@ use crate::context::Session;
 use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
-use crate::syntax::{CatalogCommand, Statement, TableCommand, TableOption, ViewCommand};
+use crate::syntax::{
+    CatalogCommand, ObjectCommand, Statement, TableCommand, TableOption, ViewCommand,
+};
 use crate::users::{Role, User};
 
 impl Rights<'_> {
@@ -150,7 +152,11 @@ pub(crate) fn record_owners(
 ) {
     let creates = match statement {
         Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => true,
-        Statement::Table(it) => matches!(**it, TableCommand::CreateAs { .. }),
+        Statement::Table(command) => match &**command {
+            // The table gets its former owner and grants.
+            TableCommand::Object(it) if matches!(**it, ObjectCommand::Undrop(_)) => return,
+            other => matches!(other, TableCommand::CreateAs { .. }),
+        },
         Statement::Materialized(it) => {
             matches!(**it, ViewCommand::Create(..) | ViewCommand::CreateOnError(..))
         }

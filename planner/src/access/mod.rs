@@ -16,6 +16,8 @@ mod options;
 mod queries;
 mod statements;
 
+use std::collections::BTreeMap;
+
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
@@ -37,6 +39,8 @@ pub(crate) struct Rights<'a> {
     pub(crate) needs: &'a Needs,
     pub(crate) session: &'a Session,
     pub(crate) functions: &'a Registry,
+    /// The variables of the script, which name the user who has logged in.
+    pub(crate) variables: &'a BTreeMap<String, String>,
 }
 
 fn only_admins(span: Span, action: &str) -> SqlError {

@@ -12,12 +12,13 @@ use super::{Checked, Rights, only_admins};
 use crate::error::SqlError;
 use crate::pg_schema::parse_name;
 use crate::settings::Settings;
-use crate::syntax::{Action, ColumnAction, PipelineName};
+use crate::syntax::{Action, ColumnAction, ObjectCommand, PipelineName};
 use crate::syntax::{
     Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
     PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName,
     TableOption, Verb, ViewCommand, Write,
 };
+use crate::temporary;
 use crate::transaction::{LockMode, TransactionCommand};
 use crate::users::{Role, UserCommand};
 
@@ -127,8 +128,13 @@ impl Rights<'_> {
 
     fn check_create_table(self, create: &CreateTable) -> Checked {
         let staged = self.user.staged_file.as_ref();
+        let is_own = |path: &String| {
+            Some(path) == staged
+                || create.mode.temporary
+                    && temporary::has_prefix(path, &temporary::prefix_of(self.variables))
+        };
         check_options(
-            create.with_options().filter(|it| it.key != "path" || Some(&it.value) != staged),
+            create.with_options().filter(|option| option.key != "path" || !is_own(&option.value)),
         )?;
         check_columns(&create.columns, create.watermark.as_ref())?;
         self.check_types(&create.options)?;
@@ -137,13 +143,6 @@ impl Rights<'_> {
         if let Some(like) = create.like.as_ref().filter(|_| copies) {
             let checked = self.check_owns(like).and_then(|()| self.check_options_of(like, &[]));
             return checked.map_err(|error| error.with_help("add (EXCLUDING OPTIONS) after LIKE"));
-        }
-        // The session's copy of the table would name the directory that is chosen for it.
-        if create.mode.temporary && create.with_options().all(|it| it.key != "connector") {
-            return Err(only_admins(
-                create.name.span,
-                "create a temporary table without a connector",
-            ));
         }
         Ok(())
     }
@@ -257,8 +256,13 @@ impl Rights<'_> {
                 check_tables(&statement.with).and_then(|()| check_tables(&statement.query))
             }
             TableCommand::Comment { relation, .. } => self.check_owns(relation),
-            // The changes to the catalog are checked afterwards, and the statements in it one by one.
-            TableCommand::Object(_) => Ok(()),
+            TableCommand::Object(command) => match &**command {
+                ObjectCommand::AlterSystem { key, .. } => {
+                    Err(only_admins(key.span, "change the settings of the cluster"))
+                }
+                // The changes to the catalog are checked afterwards, and the statements in it one by one.
+                _ => Ok(()),
+            },
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }
     }

@@ -98,7 +98,7 @@ fn indexed_columns(
 }
 
 /// Chooses a name as PostgreSQL does: `orders_customer_idx`, with a number if that is taken.
-pub(super) fn default_name(table: &str, index: &Index, is_taken: impl Fn(&str) -> bool) -> String {
+pub(crate) fn default_name(table: &str, index: &Index, is_taken: impl Fn(&str) -> bool) -> String {
     let (table, columns) = (short_name(table), index.columns.join("_"));
     let plain = match index.unique {
         None | Some(Uniqueness::Index) => format!("{table}_{columns}_idx"),

@@ -24,8 +24,9 @@ pub(crate) use self::recorded::examine_declared;
 #[doc(hidden)]
 pub use self::scope::{DELTA_JOINS, FILTERS_ABOVE_STATE, TableSample};
 pub(crate) use self::scope::{
-    EXTREME_FILTERS, RANKED_BUCKETS, choose, choose_by_samples, estimate, is_written_by_jobs,
-    list_catalog, note_written, registered, remote_tables, rows, sample, take_external,
+    EXTREME_FILTERS, RANKED_BUCKETS, choose, choose_by_samples, dropped_table, estimate,
+    is_written_by_jobs, list_catalog, note_written, registered, remote_tables, rows, sample,
+    take_external,
 };
 pub use self::scope::{Inference, InferenceScope};
 pub(crate) use self::view::with_absolute_paths;

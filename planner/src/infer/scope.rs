@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use rainstorm_catalog::{ExternalCatalog, ExternalTables, SharedSource, TableDefinition};
+use rainstorm_catalog::{
+    DroppedTable, ExternalCatalog, ExternalTables, SharedSource, TableDefinition,
+};
 use rainstorm_core::connector::files::InferredTable;
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection};
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, data_identity};
@@ -97,6 +99,18 @@ pub trait Inference {
         _database: Option<&str>,
     ) -> rainstorm_core::Result<Vec<String>> {
         Err(cannot_list())
+    }
+
+    /// Returns the wanted table that was dropped last, if its files are still kept. It may block.
+    ///
+    /// # Errors
+    /// If the records of such tables cannot be read.
+    #[doc(hidden)]
+    fn dropped_table(
+        &self,
+        _is_wanted: &dyn Fn(&DroppedTable) -> bool,
+    ) -> rainstorm_core::Result<Option<DroppedTable>> {
+        Ok(None)
     }
 
     /// Returns what the commit log of the table of files with these options records, if somebody reads the
@@ -221,6 +235,14 @@ pub(crate) fn list_catalog(
 ) -> Result<Vec<String>, SqlError> {
     let inference = with_state(|state| Some(Rc::clone(&state.inference)));
     answer(inference.ok_or_else(cannot_list).and_then(|it| it.list_catalog(catalog, database)))
+}
+
+/// See [`Inference::dropped_table`]. The error has no position.
+pub(crate) fn dropped_table(
+    is_wanted: &dyn Fn(&DroppedTable) -> bool,
+) -> Result<Option<DroppedTable>, SqlError> {
+    let inference = with_state(|state| Some(Rc::clone(&state.inference)));
+    inference.map_or(Ok(None), |inference| answer(inference.dropped_table(is_wanted)))
 }
 
 fn cannot_list() -> rainstorm_core::Error {

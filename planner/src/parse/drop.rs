@@ -1,11 +1,11 @@
-//! Parsing of DROP.
+//! Parsing of DROP and UNDROP.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::syntax::{Drop, ObjectKind, Statement, TableCommand, ViewCommand};
+use crate::syntax::{Drop, ObjectCommand, ObjectKind, Statement, TableCommand, ViewCommand};
 
 impl StatementParser<'_> {
     /// Parses what follows the word DROP.
@@ -26,6 +26,12 @@ impl StatementParser<'_> {
             () if self.accept_schema() => self.parse_drop_schema(),
             () => self.parse_drop(),
         }
+    }
+
+    /// Parses what follows the word UNDROP.
+    pub(super) fn parse_undrop(&mut self) -> Result<Statement, SqlError> {
+        self.expect("TABLE")?;
+        Ok(ObjectCommand::Undrop(self.parse_name()?).into())
     }
 
     fn parse_drop(&mut self) -> Result<Statement, SqlError> {

@@ -280,11 +280,11 @@ fn own_name(parts: &[Ident]) -> Result<Ident, SqlError> {
 }
 
 /// Statements whose first word is known but that are not supported.
-const UNSUPPORTED: &[&str] = &["ALTER", "ANALYZE", "CALL", "LOAD", "MERGE", "UNLOAD"];
+const UNSUPPORTED: &[&str] = &["ANALYZE", "CALL", "LOAD", "MERGE", "UNLOAD"];
 
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &str = "ALTER BEGIN COPY CREATE DELETE DESCRIBE DROP EXECUTE EXPLAIN FLUSH GRANT INSERT \
-    RESET REVOKE SELECT SET SHOW STOP SUBSCRIBE TERMINATE TRUNCATE UPDATE VALUES WITH";
+    RESET REVOKE SELECT SET SHOW STOP SUBSCRIBE TERMINATE TRUNCATE UNDROP UPDATE VALUES WITH";
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
 struct StatementParser<'a> {
@@ -333,21 +333,10 @@ impl StatementParser<'_> {
             "FLUSH" => self.parse_flush(),
             "VERIFY" => self.parse_verify(),
             "USE" => self.parse_use(),
-            "ALTER" if self.accept("JOB") => self.parse_alter_job(),
-            "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
-            "ALTER" if self.accept("VIEW") => self.parse_alter_view(),
-            "ALTER" if self.accept("SEQUENCE") => self.parse_alter_sequence(),
-            "ALTER" if self.accept("TYPE") => self.parse_alter_type(),
-            "ALTER" if self.accept("INDEX") => self.parse_alter_index(),
+            "ALTER" => self.parse_alter(token.span),
+            "UNDROP" => self.parse_undrop(),
             "DO" => self.parse_block(),
-            "ALTER" if self.accept_schema() => self.parse_alter_schema(),
-            "ALTER" if self.accept("DEFAULT") => self.parse_default_privileges(),
             "GRANT" | "REVOKE" => self.parse_grant(word == "GRANT"),
-            "ALTER" if self.accept("USER") => self.parse_alter_user(),
-            "ALTER" if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
-            "ALTER" if self.accept("SINK") => self.parse_alter_sink(),
-            "ALTER" if self.accept("SOURCE") => self.parse_alter_source(),
-            "ALTER" if self.accept("CATALOG") => self.parse_alter_catalog(),
             "REFRESH" => self.parse_refresh(),
             "SUBSCRIBE" => self.parse_subscribe(),
             "STOP" => self.parse_stop_job(),
@@ -366,6 +355,27 @@ impl StatementParser<'_> {
                 Err(SqlError::at(SqlErrorCode::Parse, token.span, message)
                     .with_suggestion(suggest(&word, FIRST_WORDS.split(' '))))
             }
+        }
+    }
+
+    /// Parses what follows the word ALTER, which is at `span`.
+    fn parse_alter(&mut self, span: Span) -> Result<Statement, SqlError> {
+        match () {
+            () if self.accept("JOB") => self.parse_alter_job(),
+            () if self.accept("TABLE") => self.parse_alter_table(),
+            () if self.accept("VIEW") => self.parse_alter_view(),
+            () if self.accept("SEQUENCE") => self.parse_alter_sequence(),
+            () if self.accept("TYPE") => self.parse_alter_type(),
+            () if self.accept("INDEX") => self.parse_alter_index(),
+            () if self.accept("SYSTEM") => self.parse_alter_system(),
+            () if self.accept_schema() => self.parse_alter_schema(),
+            () if self.accept("DEFAULT") => self.parse_default_privileges(),
+            () if self.accept("USER") => self.parse_alter_user(),
+            () if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
+            () if self.accept("SINK") => self.parse_alter_sink(),
+            () if self.accept("SOURCE") => self.parse_alter_source(),
+            () if self.accept("CATALOG") => self.parse_alter_catalog(),
+            () => Err(crate::error::unsupported(span, "ALTER is not supported")),
         }
     }
 

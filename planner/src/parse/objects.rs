@@ -10,7 +10,7 @@ use crate::error::{SqlError, unsupported};
 use crate::syntax::{CreateMode, Given, ObjectCommand, SequenceClauses, Statement, TableCommand};
 
 /// The extensions that migrations create for functions which are built in here.
-const EXTENSIONS: [&str; 3] = ["uuid-ossp", "pgcrypto", "plpgsql"];
+const EXTENSIONS: [&str; 4] = ["uuid-ossp", "pgcrypto", "plpgsql", "pg_stat_statements"];
 
 impl From<ObjectCommand> for Statement {
     fn from(command: ObjectCommand) -> Self {
@@ -192,8 +192,7 @@ impl StatementParser<'_> {
         if self.accept("SCHEMA") {
             self.parser.parse_identifier()?;
         }
-        let message =
-            "there are no extensions, but gen_random_uuid and uuid_generate_v4 are built in";
+        let message = "there are no extensions, but gen_random_uuid, uuid_generate_v4 and pg_stat_statements are built in";
         Ok(ObjectCommand::Accepted(message.to_owned()).into())
     }
 

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::{Location, Span, Token};
 
 use super::{StatementParser, tokens};
 use crate::error::{SqlError, SqlErrorCode};
-use crate::syntax::{Show, Statement};
+use crate::syntax::{ObjectCommand, Show, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_set(&mut self) -> Result<Statement, SqlError> {
@@ -36,6 +36,21 @@ impl StatementParser<'_> {
         self.parser.expect_token(&Token::Eq)?;
         let value = self.parse_text(self.end)?;
         Ok(Statement::Set { key, value: value.value })
+    }
+
+    /// Parses what follows ALTER SYSTEM.
+    pub(super) fn parse_alter_system(&mut self) -> Result<Statement, SqlError> {
+        let resets = self.accept("RESET");
+        if !resets {
+            self.expect("SET")?;
+        }
+        let key = self.parser.parse_identifier()?;
+        if !resets && !self.accept("TO") {
+            self.parser.expect_token(&Token::Eq)?;
+        }
+        let has_value = !resets && !self.accept("DEFAULT");
+        let value = has_value.then(|| self.parse_text(self.end)).transpose()?;
+        Ok(ObjectCommand::AlterSystem { key, value }.into())
     }
 
     /// Parses a setting's key, quoted or bare, that ends before `end`.

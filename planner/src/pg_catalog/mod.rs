@@ -26,6 +26,7 @@ pub(crate) use self::snapshot::Snapshot;
 pub use self::snapshot::{CONNECTED_AS, POSTGRES_PORT};
 pub use crate::context::client::Client;
 pub use crate::pg_schema::host::{
-    Activity, AdvisoryLock, Host, HostResult, Interrupted, SequenceFile,
+    Activity, AdvisoryLock, Host, HostResult, Interrupted, ListedStatement, SequenceFile,
+    StatementTotals,
 };
 use crate::pg_schema::{INFORMATION_SCHEMA, PG_CATALOG, parse_name};

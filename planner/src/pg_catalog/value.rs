@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Int64Array, ListArray, StringViewArray, StructArray,
-    new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array, ListArray, StringViewArray,
+    StructArray, new_null_array,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::error::ArrowError;
 
-/// A value. An instant is its microseconds, and a record is the list of its fields.
+/// A value. An instant is its microseconds, a fraction is its text, and a record is the list of its fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Value {
     #[default]
@@ -25,6 +25,11 @@ pub(crate) enum Value {
 impl Value {
     pub(super) fn int(&self) -> Option<i64> {
         if let Self::Int(value) = self { Some(*value) } else { None }
+    }
+
+    /// Returns an integer, or the number that a text spells.
+    pub(super) fn real(&self) -> Option<f64> {
+        self.int().map(|value| value as f64).or_else(|| self.text()?.parse().ok())
     }
 
     pub(super) fn text(&self) -> Option<&str> {
@@ -70,6 +75,7 @@ impl Value {
         Ok(match data_type {
             DataType::Boolean => Arc::new(each.map(Self::flag).collect::<BooleanArray>()),
             DataType::Utf8View => Arc::new(each.map(Self::text).collect::<StringViewArray>()),
+            DataType::Float64 => Arc::new(each.map(Self::real).collect::<Float64Array>()),
             DataType::Binary | DataType::Null => new_null_array(data_type, values.len()),
             DataType::List(field) => {
                 let offsets =

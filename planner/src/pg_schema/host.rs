@@ -1,9 +1,12 @@
 //! What the functions of the catalog need from the leader.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_catalog::{Sequence, SequenceOptions, TableDefinition};
+use rainstorm_core::connector::timeline::Definition;
+use serde::{Deserialize, Serialize};
 
 use crate::error::SqlError;
 
@@ -21,6 +24,14 @@ pub trait Host: Debug + Send + Sync {
     fn session_id(&self) -> i32;
     /// Returns the sessions that the user may see.
     fn sessions(&self) -> Vec<Activity>;
+    /// Returns the shapes of statements that the user may see. If it `resets`, all totals then start from zero.
+    fn statements(&self, resets: bool) -> Vec<ListedStatement>;
+    /// Returns the size of a relation's rows, or of its index on some columns, if that is known.
+    fn stored_bytes(
+        &self,
+        relation: &Arc<Definition>,
+        index: Option<&[usize]>,
+    ) -> HostResult<Option<u64>>;
     /// Cancels the statements of a session, or terminates it. Returns whether it was found.
     fn signal(&self, session_id: i64, terminates: bool) -> HostResult<bool>;
     /// Has the client change a setting after the statement.
@@ -68,6 +79,54 @@ pub struct Activity {
     pub statement_ms: i64,
     /// When a statement last began or ended.
     pub changed_ms: i64,
+}
+
+/// A row of `pg_stat_statements`.
+#[derive(Debug, Clone)]
+pub struct ListedStatement {
+    /// The name of its user.
+    pub user: Option<String>,
+    /// The text without its constants.
+    pub text: String,
+    /// The sums over its calls.
+    pub totals: StatementTotals,
+}
+
+/// The sums over the statements of one shape that have succeeded.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct StatementTotals {
+    /// The number of statements.
+    pub calls: u64,
+    /// The rows that they have returned or written.
+    pub rows: u64,
+    /// The time that they have taken.
+    pub time: Duration,
+    /// The time of the quickest.
+    pub time_min: Duration,
+    /// The time of the slowest.
+    pub time_max: Duration,
+    /// The sum of the squares of their seconds.
+    pub squares: f64,
+}
+
+impl StatementTotals {
+    /// Returns the totals of one statement.
+    #[must_use]
+    pub fn of_one(time: Duration, rows: u64) -> Self {
+        let squares = time.as_secs_f64().powi(2);
+        Self { calls: 1, rows, time, time_min: time, time_max: time, squares }
+    }
+
+    /// Adds other statements.
+    pub fn add(&mut self, other: Self) {
+        self.time_min =
+            if self.calls == 0 { other.time_min } else { self.time_min.min(other.time_min) };
+        self.time_max = self.time_max.max(other.time_max);
+        self.calls += other.calls;
+        self.rows += other.rows;
+        self.time += other.time;
+        self.squares += other.squares;
+    }
 }
 
 /// A lock whose meaning only the applications know.

@@ -238,6 +238,7 @@ pub(crate) fn arrow_type(name: &str) -> DataType {
         "int2" => DataType::Int16,
         "int4" => DataType::Int32,
         "float4" => DataType::Float32,
+        "float8" => DataType::Float64,
         "bytea" => DataType::Binary,
         "timestamptz" => instant_type(TimeUnit::Microsecond),
         _ if ["int8", "oid"].contains(&name) || name.starts_with("reg") => DataType::Int64,

@@ -122,7 +122,15 @@ impl ScriptPlanner<'_> {
         session: &'r Session,
     ) -> Option<Rights<'r>> {
         let (needs, functions) = (&self.planner.needs, &*self.planner.functions);
-        Some(Rights { user: self.user.as_ref()?, holder: holder?, needs, session, functions })
+        let variables = &self.variables;
+        Some(Rights {
+            user: self.user.as_ref()?,
+            holder: holder?,
+            needs,
+            session,
+            functions,
+            variables,
+        })
     }
 
     /// Refuses a statement that the user may not run. Until the result is dropped, what is planned can

@@ -10,10 +10,19 @@ use super::ScriptPlanner;
 use crate::context::Session;
 use crate::define::{self, chosen_directory, log_of};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::steps::{Purge, Step};
+use crate::steps::{PipelineStep, Purge, Step};
 use crate::syntax::{CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand};
+use crate::{stored, temporary};
 
 impl ScriptPlanner<'_> {
+    /// Returns the part of a new table's directory that names the run of the script.
+    pub(super) fn run_of(&self, is_temporary: bool) -> Option<String> {
+        let run = self.run_id?;
+        let marked = format!("{}{run}", temporary::prefix_of(&self.variables));
+        let is_marked = is_temporary && marked.len() == temporary::RUN_DIGITS;
+        Some(if is_marked { marked } else { run.to_owned() })
+    }
+
     /// Plans DROP TABLE … PURGE. The earlier statements of the script may still read the table.
     pub(super) fn purge(
         &mut self,
@@ -87,20 +96,28 @@ impl ScriptPlanner<'_> {
         table.filter(|table| chosen_directory(table).is_some())
     }
 
-    /// Names the directory of a former table, unless it is still in use.
-    pub(super) fn warn_if_left(&mut self, former: Option<&TableDefinition>) {
-        let Some((table, directory)) = former.and_then(|it| Some((it, chosen_directory(it)?)))
-        else {
+    /// Names the directory of a former table, unless it is still in use. `before` is the catalog that had it.
+    pub(super) fn warn_if_left(&mut self, table: &Arc<TableDefinition>, before: &Catalog) {
+        let Some(directory) = chosen_directory(table) else { return };
+        if self.user_of(directory).is_some() || temporary::is_temporary_directory(directory) {
             return;
-        };
-        if self.user_of(directory).is_none() {
-            let message = format!(
-                "the files of table '{}' stay in {directory}, where an admin can delete them with \
-                 `rainstorm fs rm -r`; DROP TABLE … PURGE deletes a table's files with it",
-                table.name
-            );
-            self.push(Step::Warning { message });
         }
+        // A script without a session does not change the catalog, so nothing records its tables.
+        let fate = if table.temporary || self.session.catalog.inherited().catalog().is_some() {
+            ", where an admin can delete them with `rainstorm fs rm -r`"
+        } else {
+            if !self.is_in_transaction() {
+                let dropped = stored::dropped_table(table, directory, before);
+                self.push(Step::Pipeline(PipelineStep::Dropped(dropped)));
+            }
+            " until they expire, and UNDROP TABLE restores the table"
+        };
+        let message = format!(
+            "the files of table '{}' stay in {directory}{fate}; DROP TABLE … PURGE deletes a \
+             table's files with it",
+            table.name
+        );
+        self.push(Step::Warning { message });
     }
 
     /// Finds the table that DROP removes.

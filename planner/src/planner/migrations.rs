@@ -67,7 +67,7 @@ impl ScriptPlanner<'_> {
         }
         if let Some(action) = &migration.rewrite {
             self.check_can_rewrite(old, action, span)?;
-            migration.relocate(self.run_id)?;
+            migration.relocate(self.run_of(old.temporary).as_deref())?;
         } else if migration
             .table
             .unique_indexes()

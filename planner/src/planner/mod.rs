@@ -22,6 +22,7 @@ mod objects;
 mod parameters;
 mod past;
 mod prepared;
+mod references;
 mod replace;
 mod schemas;
 mod select;
@@ -33,6 +34,7 @@ mod subscriptions;
 mod tables;
 mod transactions;
 mod uncommitted;
+mod undrop;
 mod verify;
 mod writes;
 
@@ -318,6 +320,7 @@ impl<'a> ScriptPlanner<'a> {
         }
         self.check_allowed(parsed)?;
         let replaced = self.replaced_directory(&parsed.statement);
+        let replaced = replaced.map(|table| (table, self.session.catalog.clone()));
         let checks_itself = match &parsed.statement {
             Statement::Query(_) | Statement::Materialized(_) | Statement::Catalog(_) => true,
             Statement::Table(command) => {
@@ -346,7 +349,7 @@ impl<'a> ScriptPlanner<'a> {
         if let Some(before) = before {
             define::check_views_intact(&before, &self.session.catalog)?;
         }
-        self.warn_if_left(replaced.as_deref());
+        replaced.inspect(|(table, before)| self.warn_if_left(table, before));
         self.note_definition(&parsed.statement);
         Ok(())
     }

@@ -161,9 +161,12 @@ impl ScriptPlanner<'_> {
             let Some(relation) = self.session.catalog.exact_relation(&relation).cloned() else {
                 continue;
             };
+            let before = self.session.catalog.clone();
             self.drop_cascading(&relation);
-            if let Relation::Table(table) = &relation {
-                self.warn_if_left(Some(&**table).filter(|table| !table.is_materialized_view()));
+            if let Relation::Table(table) = &relation
+                && !table.is_materialized_view()
+            {
+                self.warn_if_left(table, &before);
             }
         }
         self.session.catalog.remove_exact(Namespace::Schema, &schema);

@@ -147,9 +147,10 @@ impl ScriptPlanner<'_> {
         let schema = query::labelled(&*query::query_schema(self.context(), &source)?, &labels);
         let create = &define::with_enum_columns(self.context(), create, query, &schema);
         let mut session = self.session.clone();
+        let run = self.run_of(create.mode.temporary);
         let TableFromQuery { table, replaced, columns, chosen_path } = self
             .definer(true)
-            .create_table_as(&mut session, create, order, &schema, self.run_id)?;
+            .create_table_as(&mut session, create, order, &schema, run.as_deref())?;
         let can_overwrite = table.implementation().is_some_and(Connector::can_overwrite);
         let insert = Insert {
             table: create.name.clone(),
@@ -185,7 +186,9 @@ impl ScriptPlanner<'_> {
             self.push(Step::Done { message });
             return Ok(());
         }
-        let created = self.definer(true).create_managed(&mut self.session, create, self.run_id)?;
+        let run = self.run_of(create.mode.temporary);
+        let created =
+            self.definer(true).create_managed(&mut self.session, create, run.as_deref())?;
         self.confirm(created.table, created.replaced, created.chosen_path);
         for message in define::foreign_key_warnings(&create.options) {
             self.push(Step::Warning { message });

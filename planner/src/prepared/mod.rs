@@ -13,6 +13,7 @@
 //! ```
 
 mod argument;
+mod constants;
 #[doc(hidden)]
 pub mod insert;
 pub mod lookup;

@@ -7,6 +7,7 @@
 //! - `load`: loads one definition, from either form
 
 mod document;
+mod dropped;
 mod load;
 mod object;
 mod pages;
@@ -18,6 +19,8 @@ use sqlparser::tokenizer::Span;
 
 use self::document::Document;
 pub use self::document::to_document;
+pub(crate) use self::dropped::dropped_table;
+pub use self::dropped::dropped_tables;
 pub use self::pages::{CatalogFiles, StoredCatalog};
 pub use self::script::to_script;
 use rainstorm_catalog::{Attributes, Catalog, Namespace, TableDefinition, TableKind};

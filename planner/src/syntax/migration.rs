@@ -161,6 +161,13 @@ pub enum ObjectCommand {
         sql: String,
         ignored: Vec<String>,
     },
+    /// UNDROP TABLE.
+    Undrop(Ident),
+    /// ALTER SYSTEM SET, or without a value ALTER SYSTEM RESET.
+    AlterSystem {
+        key: Ident,
+        value: Option<Ident>,
+    },
     /// A statement that has nothing to do here, with its confirmation.
     Accepted(String),
 }
@@ -170,13 +177,18 @@ impl ObjectCommand {
     pub(crate) fn name_mut(&mut self) -> Option<(&mut Ident, Option<CreateMode>)> {
         match self {
             Self::CreateSequence { name, mode, .. } => Some((name, Some(*mode))),
-            Self::CreateEnum { name, .. } => Some((name, Some(CreateMode::default()))),
+            Self::CreateEnum { name, .. } | Self::Undrop(name) => {
+                Some((name, Some(CreateMode::default())))
+            }
             Self::AddLabel { name, .. }
             | Self::RenameLabel { name, .. }
             | Self::AlterSequence(TableName { name, .. }, _)
             | Self::Drop { object: TableName { name, .. }, .. }
             | Self::Truncate { table: TableName { name, .. }, .. } => Some((name, None)),
-            Self::RenameIndex { .. } | Self::Block { .. } | Self::Accepted(_) => None,
+            Self::RenameIndex { .. }
+            | Self::Block { .. }
+            | Self::AlterSystem { .. }
+            | Self::Accepted(_) => None,
         }
     }
 }

@@ -126,6 +126,19 @@ families! {
     Leader ["state"] {
         JOBS = "jobs": "Jobs that the leader lists, by state",
     }
+    Leader ["outcome"] {
+        STATEMENTS = "statements_total": "Statements of all masters that have succeeded or failed",
+    }
+    Leader ["protocol", "state"] {
+        CONNECTIONS = "connections": "Sessions on all masters, by protocol and state",
+    }
+    Leader [] {
+        STATEMENT_SECONDS = "statement_seconds_total": "Time that the statements of all masters have taken",
+        COMPACTION_PENDING_RELATIONS = "compaction_pending_relations":
+            "Tables and views that wait for a compaction",
+        COMPACTION_PENDING_FLUSHES = "compaction_pending_flushes":
+            "Flushes that no compaction has followed yet; above 16 in one table, its writers are slowed down",
+    }
     Leader ["job_id"] {
         JOB_RESTARTS = "job_restarts_total": "Restarts of the job",
         CHECKPOINT_EPOCH = "checkpoint_epoch": "Number of the last committed checkpoint",

@@ -16,7 +16,7 @@ use rainstorm_proto::client::Job;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_sql_service::show::members::{table_of_members, with_pools};
-use rainstorm_sql_service::{PipelineReport, ViewIndex, ViewStatus};
+use rainstorm_sql_service::{ListedDroppedTable, PipelineReport, ViewIndex, ViewStatus};
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
@@ -258,6 +258,18 @@ pub(super) fn view_indexes(indexes: &[ViewIndex]) -> Rows {
         .texts("columns", |index| &index.columns)
         .count("stored_bytes", |index| index.stored_bytes)
         .texts("views", |index| &index.views)
+        .finish()
+}
+
+pub(super) fn dropped_tables(tables: &[ListedDroppedTable]) -> Rows {
+    Columns::of(tables)
+        .text("name", |table| &table.name)
+        .optional_text("owner", |table| table.owner.as_ref())
+        .number("dropped", &|table| Some(table.dropped_ms))
+        .number("expires", &|table| table.expires_ms)
+        .count("size", |table| table.bytes)
+        .text("path", |table| &table.url)
+        .optional_text("kept_by", |table| table.kept_by.as_ref())
         .finish()
 }
 

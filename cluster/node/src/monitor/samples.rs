@@ -8,7 +8,7 @@ use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
-use rainstorm_sql_service::{SourceHealth, Verdict, Verification, ViewStatus};
+use rainstorm_sql_service::{Master, SourceHealth, Verdict, Verification, ViewStatus};
 use rainstorm_worker::{SentTraffic, Worker};
 use tokio::time::timeout;
 
@@ -75,6 +75,7 @@ impl Monitor {
         self.sample_storage(all).await;
         if let Some(master) = self.leader() {
             sample_jobs(&master.jobs(), all);
+            sample_load(&master, all);
             // The other metrics must not depend on the catalog.
             let of_catalog = async {
                 tokio::try_join!(
@@ -168,6 +169,20 @@ fn sample_process(all: &mut Labelled<'_>) {
     all.count(&families::EXCHANGE_SENT_MESSAGES, sent.messages);
     all.count(&families::EXCHANGE_SENT_ROWS, sent.rows);
     all.count(&families::EXCHANGE_SENT_BYTES, sent.bytes);
+}
+
+fn sample_load(master: &Master, all: &mut Labelled<'_>) {
+    let statements = master.statement_counts();
+    all.with(&[("outcome", &"succeeded")]).count(&families::STATEMENTS, statements.succeeded);
+    all.with(&[("outcome", &"failed")]).count(&families::STATEMENTS, statements.failed);
+    all.add(&families::STATEMENT_SECONDS, statements.time.as_secs_f64());
+    for (protocol, state, count) in master.connection_counts() {
+        all.with(&[("protocol", &protocol), ("state", &state)])
+            .count(&families::CONNECTIONS, count as u64);
+    }
+    let (relations, flushes) = master.compaction_backlog();
+    all.count(&families::COMPACTION_PENDING_RELATIONS, relations as u64);
+    all.count(&families::COMPACTION_PENDING_FLUSHES, flushes);
 }
 
 fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {

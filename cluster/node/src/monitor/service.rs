@@ -1,6 +1,7 @@
 //! The `Monitor` service, which returns this node's rows of a system table.
 
 use futures::stream::{self, BoxStream, StreamExt as _};
+use rainstorm_core::Error;
 use rainstorm_jobs::codec::encode_streams;
 use rainstorm_macros::boxed;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -21,6 +22,7 @@ impl Monitor {
     async fn rows(&self, table: &str) -> Result<Rows, Status> {
         let leader =
             || self.leader().ok_or_else(|| Status::unavailable("this master is not the leader"));
+        let unreadable = |error: Error| Status::failed_precondition(error.to_string());
         Ok(match table {
             "members" => {
                 rows::members(&leader()?.members(), &self.skews.list(), &*self.node.members)
@@ -35,21 +37,22 @@ impl Monitor {
             "checkpoints" => rows::checkpoints(&leader()?.jobs()),
             "materialized_views" => {
                 let views = leader()?.materialized_views().await;
-                let views =
-                    views.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                let views = views.map_err(unreadable)?;
                 rows::materialized_views(&views, self.node.clock.now_ms())
             }
             "view_indexes" => {
                 let indexes = Box::pin(leader()?.view_indexes()).await;
-                let indexes =
-                    indexes.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                let indexes = indexes.map_err(unreadable)?;
                 rows::view_indexes(&indexes)
             }
             "pipelines" => {
                 let reports = Box::pin(leader()?.pipelines()).await;
-                let reports =
-                    reports.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                let reports = reports.map_err(unreadable)?;
                 rows::pipelines(&reports)
+            }
+            "dropped_tables" => {
+                let tables = Box::pin(leader()?.dropped_tables()).await;
+                rows::dropped_tables(&tables.map_err(unreadable)?)
             }
             "chunks" => self.chunk_rows(),
             "metrics" => self.metric_rows().await,

@@ -118,6 +118,8 @@ async fn open(context: &Context, term: u64, resumes_jobs: bool) -> Result<Arc<Ma
     let master = Arc::new(master.await?.with_dialects(context.dialects));
     if resumes_jobs {
         master.resume_submitted();
+    } else {
+        master.delete_needless_files(true);
     }
     Ok(master)
 }

@@ -426,7 +426,10 @@ fn tag_of(sql: &StatementText, rows_written: u64, is_postgres: bool) -> String {
             format!("SELECT {rows_written}")
         }
         ("REFRESH", Some(kind)) if is_postgres => format!("REFRESH {kind}"),
-        (verb @ ("TRUNCATE" | "LOCK"), _) => format!("{verb} TABLE"),
+        ("ALTER", None) if words.get(1).is_some_and(|word| word == "SYSTEM") => {
+            "ALTER SYSTEM".to_owned()
+        }
+        (verb @ ("TRUNCATE" | "LOCK" | "UNDROP"), _) => format!("{verb} TABLE"),
         (verb @ ("CREATE" | "DROP" | "ALTER" | "STOP"), Some(kind)) => format!("{verb} {kind}"),
         (verb, _) => verb.to_owned(),
     }

@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::sql_state;
+use crate::statistics::note_rows;
 
 /// The sender of a client's events.
 pub(crate) type Events = mpsc::Sender<Result<ExecuteEvent, Status>>;
@@ -119,6 +120,9 @@ pub(crate) fn timed_out(timeout: Duration) -> Stop {
 
 /// Sends an event to the client.
 pub(crate) async fn send(events: &Events, event: Event) -> Result<(), Stop> {
+    if let Event::Progress(progress) = &event {
+        note_rows(0, progress.rows_out);
+    }
     events.send(Ok(ExecuteEvent { event: Some(event) })).await.map_err(|_| Stop::Disconnected)
 }
 
@@ -138,6 +142,7 @@ pub(crate) async fn show(
 /// Sends rows in messages of bounded size, waiting for a slow client.
 pub(crate) async fn send_rows(events: &Events, rows: &RecordBatch) -> Result<(), Stop> {
     const SMALL_BYTES: usize = 64 << 10;
+    note_rows(rows.num_rows() as u64, 0);
     for batches in encode_streams(rows)? {
         // Only two large messages wait in the queue of a client that has stopped reading.
         if batches.len() > SMALL_BYTES {

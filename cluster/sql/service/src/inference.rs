@@ -10,8 +10,7 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_base::sync::lock;
 use rainstorm_base::threads::block_on;
 use rainstorm_base::time::{Clock as _, SystemClock};
-use rainstorm_catalog::TableDefinition;
-use rainstorm_catalog::{ExternalCatalog, SharedSource};
+use rainstorm_catalog::{DroppedTable, ExternalCatalog, SharedSource, TableDefinition};
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
 use rainstorm_core::connector::inference::{TableCatalog, column_lookup};
 use rainstorm_core::connector::upstream::{Listed, RemoteName, Selection, Upstream};
@@ -29,6 +28,7 @@ use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+use crate::directory_records::last_dropped;
 use crate::table_paths;
 use crate::view_estimate::{Measured, newest};
 
@@ -192,6 +192,15 @@ impl Inference for Blocking {
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
         let names = catalog_of(connector)?.list(options, database, &context);
         block_on(&self.runtime, self.cancelled.run_until_cancelled(names)).ok_or_else(cancelled)?
+    }
+
+    fn dropped_table(
+        &self,
+        is_wanted: &dyn Fn(&DroppedTable) -> bool,
+    ) -> Result<Option<DroppedTable>> {
+        let (store, _) = self.inference.storage.resolve(SDFS)?;
+        let found = self.cancelled.run_until_cancelled(last_dropped(&*store, is_wanted));
+        block_on(&self.runtime, found).ok_or_else(cancelled)?
     }
 
     fn is_written_by_jobs(&self, options: &BTreeMap<String, String>) -> Result<bool> {

@@ -5,6 +5,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `backup`: what a backup lacks, and the jobs that a restored cluster does not start
+//! - `unowned`: the directories of tables that nothing owns
 //! - `worker_tasks`: runs the tasks of a leader on a worker
 //! - `service`: sessions that return final answers, by calling the leader
 //! - `replica`: serves small queries and subscriptions on a master that does not lead
@@ -23,6 +24,7 @@
 //! - `users`: users, their passwords, tokens and roles
 //! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
+//! - `directory_records`: the records of dropped and temporary tables
 //! - `view_estimate`: what a new view will store
 //! - `table_paths`: flushes the tables and views that are read by their paths
 //! - `statements`: lists and cancels planning and batch queries
@@ -31,6 +33,7 @@
 //! - `job_names`: the names and ids of jobs
 //! - `answer`: consolidates the changes of a bounded result into its final rows
 //! - `events`: what a client is sent while its script runs
+//! - `statistics`: counts statements and their times
 //! - `sql_state`: the SQLSTATE codes of errors
 
 mod answer;
@@ -41,6 +44,7 @@ mod compat;
 #[doc(hidden)]
 pub mod dialects;
 mod direct;
+mod directory_records;
 mod events;
 mod grpc;
 mod inference;
@@ -66,10 +70,12 @@ mod small_views;
 #[doc(hidden)]
 pub mod sql_state;
 mod statements;
+mod statistics;
 mod subscription;
 mod table_paths;
 #[cfg(test)]
 mod testing;
+mod unowned;
 mod upgrade;
 #[doc(hidden)]
 pub mod users;
@@ -94,6 +100,8 @@ pub use self::master::Master;
 #[doc(hidden)]
 pub use self::replica::Replicas;
 #[doc(hidden)]
+pub use self::script::expiry::ListedDroppedTable;
+#[doc(hidden)]
 pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]
 pub use self::script::sources::{health::SourceHealth, remote_log::BusyLogRows};
@@ -106,6 +114,10 @@ pub use self::script::write::loads::STAGED_DIRECTORY;
 pub use self::script::{admission::submission_refusal, detach::WAIT, results::NOTE};
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;
+#[doc(hidden)]
+pub use self::statistics::StatementCounts;
+#[doc(hidden)]
+pub use self::unowned::unowned_directories;
 #[doc(hidden)]
 pub use self::worker_tasks::WORKER_TASKS;
 #[doc(hidden)]

@@ -17,6 +17,7 @@ use crate::ingest::Ingest;
 use crate::limits::QueryLimits;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
+use crate::script::expiry::ListedDroppedTable;
 use crate::script::mutable::StoppedFollowers;
 use crate::script::pipelines::Pipelines;
 use crate::script::pipelines::report::PipelineReport;
@@ -30,6 +31,7 @@ use crate::script::views::status::ViewStatus;
 use crate::script::write::Writes;
 use crate::script::{self, Scripts};
 use crate::statements::Statements;
+use crate::statistics::{StatementCounts, Statistics};
 
 /// How long a master that stops writes the recent changes of tables to their files.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -89,9 +91,12 @@ impl Master {
                 relations: Relations::new(&pipelines),
                 writes: Writes::new(&node.connectors, &statements, &sessions),
                 purges: Purges::new(&pipelines),
+                temporaries: script::temporary::Temporaries::default(),
+                retention_changes: tokio::sync::Notify::new(),
                 pipelines,
                 sessions,
                 plans: Plans::default(),
+                statistics: Statistics::default(),
                 leases: script::replicas::Leases::default(),
                 runtime: tokio::runtime::Handle::current(),
                 routers: crate::subscription::Routers::default(),
@@ -130,7 +135,7 @@ impl Master {
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
-    /// ended. It also follows the sources, maintains the logs of `http` tables, and finishes interrupted purges.
+    /// ended. It also follows the sources, maintains the logs of `http` tables, and deletes needless files.
     pub fn resume_submitted(&self) {
         self.scripts.pipelines.reconcile_views();
         let Scripts { node, runner, pipelines, .. } = &*self.scripts;
@@ -139,8 +144,29 @@ impl Master {
         rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain();
         rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
-        let purge = Arc::clone(&self.scripts.purges).finish_interrupted();
-        rainstorm_base::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));
+        self.delete_needless_files(false);
+    }
+
+    /// Deletes, in the background, the files of purged, expired and temporary tables, and replaced files. No
+    /// session of an earlier leader returns to a cluster that `is_embedded`.
+    #[doc(hidden)]
+    pub fn delete_needless_files(&self, is_embedded: bool) {
+        let scripts = || Arc::clone(&self.scripts);
+        let pipelines = &self.scripts.pipelines;
+        pipelines.spawn(Arc::clone(&self.scripts.purges).finish_interrupted());
+        pipelines.spawn(scripts().expire_dropped_tables());
+        pipelines.spawn(scripts().delete_temporary_tables(is_embedded));
+        pipelines.spawn(scripts().sweep_quiet_tables());
+    }
+
+    /// Lists the dropped tables whose files are kept.
+    ///
+    /// # Errors
+    /// If their records, the catalog or the records of jobs cannot be read.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn dropped_tables(&self) -> Result<Vec<ListedDroppedTable>, Error> {
+        self.scripts.dropped_tables().await
     }
 
     /// Lists all jobs with their tasks, newest first.
@@ -208,6 +234,25 @@ impl Master {
         &self,
     ) -> Result<Vec<(String, &'static str, rainstorm_pipelines::status::Verification)>, Error> {
         self.scripts.pipelines.verifications().await
+    }
+
+    /// Counts the statements that have ended in its term.
+    #[doc(hidden)]
+    pub fn statement_counts(&self) -> StatementCounts {
+        self.scripts.statistics.counts()
+    }
+
+    /// Counts the sessions of all masters by their protocols and states.
+    #[doc(hidden)]
+    pub fn connection_counts(&self) -> Vec<(&'static str, &'static str, usize)> {
+        self.scripts.sessions.counts()
+    }
+
+    /// Returns how many tables and views wait for a compaction, and how many of their flushes do.
+    #[doc(hidden)]
+    pub fn compaction_backlog(&self) -> (usize, u64) {
+        let timeline = self.coordinator.runner.timeline().if_open();
+        timeline.map(|timeline| timeline.compaction_backlog()).unwrap_or_default()
     }
 
     /// Lists all nodes with their administrative states.

@@ -157,3 +157,28 @@ async fn copy_and_lookups_run_with_the_rights_of_their_user() {
         }
     }
 }
+
+#[tokio::test]
+async fn temporary_tables_dropped_tables_and_statistics_are_a_users_own() {
+    let cluster = with_users("").await;
+    let wes = log_in(&cluster, "wes").await;
+    let win = log_in(&cluster, "win").await;
+    rows(&wes, "CREATE TEMPORARY TABLE work (n INT PRIMARY KEY); INSERT INTO work VALUES (1), (2)")
+        .await;
+    rows(
+        &wes,
+        "CREATE TABLE kept AS SELECT * FROM work; GRANT INSERT ON kept TO win; DROP TABLE kept",
+    )
+    .await;
+    let create = rows(&wes, "SHOW CREATE TABLE work").await.concat();
+    denied(&win, "only admins may name a path", &[&create]).await;
+    denied(&wes, "only admins may name a path", &[&create.replace("TEMPORARY ", "")]).await;
+    denied(&win, "is not an admin", &["SELECT pg_stat_statements_reset()"]).await;
+    assert!(win.batch_execute("UNDROP TABLE kept").await.is_err());
+    cluster.sql("UNDROP TABLE kept").await;
+    rows(&win, "INSERT INTO kept VALUES (3)").await;
+    rows(&wes, "DELETE FROM kept WHERE n = 1").await;
+    assert_eq!(rows(&wes, "SELECT SUM(n) FROM kept").await, ["5"]);
+    let seen = "SELECT query FROM pg_stat_statements WHERE query LIKE '%kept%'";
+    assert_eq!(rows(&win, seen).await, ["INSERT INTO kept VALUES ($1)"]);
+}

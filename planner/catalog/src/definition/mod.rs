@@ -2,6 +2,7 @@
 
 mod attributes;
 mod declarations;
+pub(crate) mod dropped;
 pub(crate) mod errors;
 mod external;
 mod layout;
@@ -39,6 +40,7 @@ pub use self::declarations::{
     ColumnDeclaration, Declarations, Deferral, ForeignKey, IndexDeclaration, IndexOrder,
     ReferentialAction,
 };
+pub use self::dropped::DroppedTable;
 pub use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalCatalog, ExternalTables};
 pub use self::layout::{Layout, NextLayout};
 pub use self::materialized::{

@@ -64,12 +64,7 @@ pub(super) const BODIES: &[(&str, Body)] = &[
     ("has_database_privilege", on_database),
     ("pg_has_role", has_role),
     ("pg_tablespace_location", |_| Ok("".into())),
-    // Sizes are not known, and the other functions describe objects that do not exist.
-    ("pg_table_size", NULL),
-    ("pg_indexes_size", NULL),
-    ("pg_relation_size", NULL),
-    ("pg_total_relation_size", NULL),
-    ("pg_database_size", NULL),
+    // These functions describe objects that do not exist.
     ("pg_stat_get_numscans", NULL),
     ("pg_get_function_sqlbody", NULL),
     ("pg_get_partkeydef", NULL),

@@ -2,11 +2,13 @@
 //!
 //! - `describe`: names, definitions and privileges of objects
 //! - `session`: the session, its settings, and other sessions
+//! - `sizes`: the sizes of relations
 //! - `effects`: sequences and advisory locks
 
 mod describe;
 mod effects;
 mod session;
+mod sizes;
 
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
@@ -40,7 +42,8 @@ struct Function {
 }
 
 static FUNCTIONS: LazyLock<HashMap<&str, Function>> = LazyLock::new(|| {
-    let bodies = [session::BODIES, describe::BODIES, effects::BODIES].into_iter().flatten();
+    let bodies =
+        [session::BODIES, describe::BODIES, sizes::BODIES, effects::BODIES].into_iter().flatten();
     bodies
         .filter_map(|&(name, body)| Some((name, Function { declared: DECLARED.get(name)?, body })))
         .collect()
@@ -214,7 +217,10 @@ mod tests {
 
     #[test]
     fn every_declared_function_has_a_body() {
-        let count = session::BODIES.len() + describe::BODIES.len() + effects::BODIES.len();
+        let count = session::BODIES.len()
+            + describe::BODIES.len()
+            + sizes::BODIES.len()
+            + effects::BODIES.len();
         assert_eq!((DECLARED.len(), FUNCTIONS.len()), (count, count));
     }
 }

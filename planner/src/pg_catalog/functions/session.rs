@@ -9,6 +9,7 @@ use super::{Body, Call, Result, error};
 use crate::error::{SqlErrorCode, unsupported};
 use crate::pg_catalog::{PG_CATALOG, settings};
 use crate::pg_schema::names::KEYWORDS;
+use crate::users::Role;
 
 const UTF8: i64 = 6;
 
@@ -39,7 +40,16 @@ pub(super) const BODIES: &[(&str, Body)] = &[
     ("pg_terminate_backend", |call| Ok(call.host()?.signal(call.int(0), true)?.into())),
     ("set_config", set_config),
     ("pg_sleep", sleep),
+    ("pg_stat_statements_reset", reset_statements),
 ];
+
+fn reset_statements(call: &Call<'_>) -> Result {
+    if call.snapshot.holder.role != Role::Admin {
+        return Err(call.snapshot.holder.lacking("is not an admin"));
+    }
+    call.host()?.statements(true);
+    Ok("".into())
+}
 
 fn known(name: &str) -> Result<settings::Known> {
     let unknown = || {

@@ -118,6 +118,7 @@ pub(super) fn of_table(
         (_, "pg_sequences") => return relations::sequence_states(request),
         (_, "pg_settings") => server::settings,
         (_, "pg_stat_activity") => return server::activity(request),
+        (_, "pg_stat_statements") => return server::statements(request),
         (
             _,
             "pg_stat_all_tables"

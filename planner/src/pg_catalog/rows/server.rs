@@ -1,12 +1,13 @@
 //! The rows about roles, schemas, settings and sessions.
 
 use rainstorm_catalog::{DATABASE, Namespace};
+use rainstorm_core::hash::hash_bytes;
 
 use super::{Request, Row};
 use crate::error::SqlError;
-use crate::pg_catalog::Activity;
 use crate::pg_catalog::privileges::{ADMINS_OID, role_oid};
 use crate::pg_catalog::settings::{Effect, KNOWN};
+use crate::pg_catalog::{Activity, ListedStatement};
 use crate::pg_schema::types::DEFAULT_COLLATION;
 
 pub(super) const HEAP: i64 = 2;
@@ -159,4 +160,27 @@ pub(super) fn activity(request: &Request<'_>) -> Result<Vec<Row>, SqlError> {
         ]
     };
     Ok(request.snapshot.host()?.sessions().into_iter().map(row).collect())
+}
+
+pub(super) fn statements(request: &Request<'_>) -> Result<Vec<Row>, SqlError> {
+    let row = |ListedStatement { user, text, totals }| {
+        let ms = |seconds: f64| format!("{:.6}", 1000.0 * seconds);
+        let mean = totals.time.as_secs_f64() / totals.calls as f64;
+        let variance = (totals.squares / totals.calls as f64 - mean * mean).max(0.0);
+        row![
+            userid = user.as_deref().map_or(ADMINS_OID, role_oid),
+            dbid = DATABASE_OID,
+            toplevel = true,
+            queryid = hash_bytes(text.as_bytes()).cast_signed(),
+            query = text,
+            calls = totals.calls.cast_signed(),
+            total_exec_time = ms(totals.time.as_secs_f64()),
+            min_exec_time = ms(totals.time_min.as_secs_f64()),
+            max_exec_time = ms(totals.time_max.as_secs_f64()),
+            mean_exec_time = ms(mean),
+            stddev_exec_time = ms(variance.sqrt()),
+            rows = totals.rows.cast_signed(),
+        ]
+    };
+    Ok(request.snapshot.host()?.statements(false).into_iter().map(row).collect())
 }

@@ -29,7 +29,13 @@ impl SessionsService for SessionApi {
         if planner.sessions.get(&session).is_some() {
             return Ok(Response::new(OpenSessionReply::default()));
         }
-        let (state, lost) = restore(state.unwrap_or_default(), planner.planner.clone()).await;
+        let (mut state, mut lost) =
+            restore(state.unwrap_or_default(), planner.planner.clone()).await;
+        let tables = master.scripts.remove_lost_tables(&mut state.temporary).await;
+        let tables = tables.map_err(|error| Status::unavailable(error.to_string()))?;
+        lost.extend(tables.iter().map(|name| {
+            format!("the temporary table '{name}', which was deleted while the session was away")
+        }));
         planner.sessions.put(&session, state);
         Ok(Response::new(OpenSessionReply { created: true, lost }))
     }

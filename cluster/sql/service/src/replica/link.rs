@@ -98,6 +98,7 @@ impl Starter {
             ),
             planner: ScriptPlanner::without_timeline(node, &Workers::new(node)),
             plans: Plans::default(),
+            statistics: crate::statistics::Statistics::default(),
             plannings: Limit::new(Work::Planning, self.limits, &node.clock),
             routers: Routers::default(),
             turns: Arc::default(),
@@ -230,6 +231,7 @@ impl Replica {
                 self.requests.add(|request| {
                     request.renews = true;
                     request.unfollowed.extend(unused);
+                    request.statistics.extend(self.statistics.take_report());
                     request.released.extend(self.relations.take_released());
                 });
             }

@@ -37,6 +37,7 @@ use crate::planning::ScriptPlanner;
 use crate::script::plans::Plans;
 use crate::session::clients::Protocol;
 use crate::session::state::SessionState;
+use crate::statistics::Statistics;
 use crate::subscription::{Routers, Turns};
 
 /// How long a statement waits for its replica before it goes to the leader.
@@ -77,6 +78,8 @@ pub(crate) struct Replica {
     relations: ReplicaTimeline,
     planner: ScriptPlanner,
     plans: Plans,
+    /// The statements that it has not yet reported to the leader.
+    statistics: Statistics,
     plannings: Limit,
     routers: Routers,
     turns: Arc<Turns>,

@@ -25,6 +25,7 @@ impl Replica {
         floor: &Floor,
         filling: Filling<'_>,
     ) -> Option<(RecordBatch, Zone)> {
+        let began = self.node.clock.instant();
         let definitions = self.definitions_for(&[])?;
         (asked.statement.text().len() <= SHORT_BYTES).then_some(())?;
         let shape = Shape::of(asked.statement, asked.values)?;
@@ -61,6 +62,8 @@ impl Replica {
         let schema = Arc::clone(query.plan.schema().inner());
         let rows = record_batch(schema, rows.columns().to_vec(), rows.num_rows()).ok()?;
         floor.raise(reached);
+        let time = self.node.clock.instant().since(began);
+        kept.count(&self.statistics, asked, time, rows.num_rows() as u64);
         Some((rows, plan.semantics.zone))
     }
 

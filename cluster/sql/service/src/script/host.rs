@@ -11,11 +11,12 @@ use rainstorm_base::sync::lock;
 use rainstorm_core::Error;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::pg_catalog::{
-    Activity, AdvisoryLock, Host, HostResult, Interrupted, SequenceFile,
+    Activity, AdvisoryLock, Host, HostResult, Interrupted, ListedStatement, SequenceFile,
 };
-use rainstorm_planner::users::User;
+use rainstorm_planner::users::{User, name_of};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, SettingChange};
+use rainstorm_timeline::{Definition, stored_bytes};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio_util::sync::CancellationToken;
 
@@ -27,6 +28,7 @@ use crate::session::advisory::lock_of;
 use crate::session::clients::{Client, Protocol};
 use crate::session::locks::Owner;
 use crate::sql_state;
+use crate::view_estimate::newest;
 
 /// The leader, as one script sees it. A cached plan may keep this, so it keeps nothing else alive.
 #[derive(Debug)]
@@ -129,6 +131,34 @@ impl Host for ScriptHost {
             .upgrade()
             .map(|scripts| scripts.sessions.activities(self.user.as_ref()))
             .unwrap_or_default()
+    }
+
+    fn statements(&self, resets: bool) -> Vec<ListedStatement> {
+        let shapes = self.scripts.upgrade().map(|scripts| scripts.statistics.list(resets));
+        let owner = self.user.as_ref().and_then(User::as_owner);
+        let listed = shapes.into_iter().flatten().filter_map(|((user, text), totals)| {
+            owner.is_none_or(|owner| user.as_deref() == Some(owner)).then_some(())?;
+            Some(ListedStatement { user: user.map(|user| name_of(&user).to_owned()), text, totals })
+        });
+        listed.collect()
+    }
+
+    fn stored_bytes(
+        &self,
+        relation: &Arc<Definition>,
+        index: Option<&[usize]>,
+    ) -> HostResult<Option<u64>> {
+        let relation = Arc::clone(relation);
+        let index = index.map(<[_]>::to_vec);
+        self.wait(|scripts| async move {
+            let timeline = scripts.timeline().await?;
+            let Some(columns) = index else {
+                // A view that is being built has no rows yet.
+                let rows = newest(&timeline, relation).await.ok().flatten();
+                return Ok(rows.as_ref().map(stored_bytes));
+            };
+            Ok(timeline.index_bytes(&relation, &columns).await.ok())
+        })
     }
 
     fn signal(&self, session_id: i64, terminates: bool) -> HostResult<bool> {

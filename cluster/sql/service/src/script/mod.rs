@@ -17,6 +17,7 @@
 //! - [`split`]: runs a script statement by statement if its transactions change definitions
 //! - [`notices`], [`versions`]: tell a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
+//! - [`expiry`], [`temporary`]: delete the files of dropped and of temporary tables
 //! - [`pipelines`], [`views`], [`sources`]: keep the views, sinks and sources running
 //! - [`subscribe`]: the subscribers of tables and views
 //! - [`replicas`]: feeds the masters that serve reads beside the leader
@@ -40,6 +41,7 @@ mod delivery;
 mod describe;
 pub(crate) mod detach;
 mod differences;
+pub(crate) mod expiry;
 mod flush;
 mod follow;
 mod full_disk;
@@ -71,6 +73,7 @@ mod step;
 pub(crate) mod stop;
 mod subscribe;
 mod tables;
+pub(crate) mod temporary;
 pub(crate) mod transaction;
 mod verify;
 mod versions;
@@ -120,6 +123,7 @@ use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_du
 
 use crate::rescale::Rescaler;
 use crate::statements::Statements;
+use crate::statistics::Statistics;
 use crate::subscription::{Routers, Turns};
 
 /// The capacity of the queue of result batches.
@@ -140,7 +144,10 @@ pub(crate) struct Scripts {
     pub(crate) relations: Relations,
     pub(crate) writes: Writes,
     pub(crate) purges: Arc<Purges>,
+    pub(crate) temporaries: temporary::Temporaries,
+    pub(crate) retention_changes: tokio::sync::Notify,
     pub(crate) plans: Plans,
+    pub(crate) statistics: Statistics,
     pub(crate) leases: replicas::Leases,
     /// The runtime on which scripts run.
     pub(crate) runtime: tokio::runtime::Handle,
@@ -193,6 +200,8 @@ impl Scripts {
         script.started_by = script.scripts.started_by(&request).await;
         let admitted = script.admit(&steps).await;
         script.undoing_on_error(admitted).await?;
+        let recorded = script.record_temporary_tables(&request).boxed().await;
+        script.undoing_on_error(recorded.map_err(Stop::from)).await?;
         if script.created.is_empty() {
             // Its stored submission does not need it.
             request.variables.remove(RUN_ID);
@@ -208,8 +217,12 @@ impl Scripts {
             return script.detach(&request, steps, events).await.map(|()| Timestamp::default());
         }
         let (purges, ends) = (purge::purged_by(&steps), steps.iter().any(transaction::is_end));
+        let dropped = expiry::dropped_by(&steps);
         let ended =
             script.while_permitted(&planned.needs, script.steps(steps, events).boxed()).await;
+        if !dropped.is_empty() {
+            script.scripts.record_dropped(dropped).boxed().await;
+        }
         if script.writes.is_replanned() {
             let scripts = Arc::clone(&script.scripts);
             drop(script);
@@ -297,6 +310,7 @@ pub(crate) struct ScriptRun {
     /// The tables of its CREATE TABLE AS statements, and how many of those have succeeded.
     created: Vec<CreatedTable>,
     confirmed_tables: AtomicUsize,
+    temporary_pins: Vec<temporary::Pin>,
     /// Tell readers of its results to wait for them.
     announcements: Vec<Arc<Announcement>>,
 }
@@ -351,6 +365,7 @@ impl ScriptRun {
             claim: None,
             created: tables::created_by(&planned.steps),
             confirmed_tables: AtomicUsize::new(0),
+            temporary_pins: Vec::new(),
             announcements: Vec::new(),
         })
     }

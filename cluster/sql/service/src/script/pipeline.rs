@@ -37,6 +37,9 @@ pub(super) fn columns_of(step: &PipelineStep) -> Option<SchemaRef> {
         | PipelineStep::CheckPython(_)
         | PipelineStep::CreateExternal { .. }
         | PipelineStep::SetHistory(..)
+        | PipelineStep::Dropped(_)
+        | PipelineStep::Undrop(_)
+        | PipelineStep::SetRetention(_)
         | PipelineStep::TerminateSession(_)
         | PipelineStep::FlushSource(_)
         | PipelineStep::WarnOfOtherRows(_)
@@ -109,8 +112,13 @@ impl ScriptRun {
             PipelineStep::SetHistory(relation, length) => {
                 return Ok(scripts.timeline().await?.set_history(relation, *length).await?);
             }
+            PipelineStep::Undrop(table) => {
+                return send(events, Event::Message(format!("table {} restored", table.table)))
+                    .await;
+            }
+            PipelineStep::SetRetention(time) => scripts.set_retention(*time, events).boxed(),
             PipelineStep::TerminateSession(id) => self.terminate_session(*id, events).boxed(),
-            PipelineStep::CheckPython(_) => return Ok(()),
+            PipelineStep::CheckPython(_) | PipelineStep::Dropped(_) => return Ok(()),
             PipelineStep::ShowHistory(relation) => {
                 return show(
                     events,

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use lru::LruCache;
@@ -33,6 +33,7 @@ use crate::planning::{Planned, ScriptPlanner};
 use crate::session::clients::Protocol;
 use crate::session::state::SessionState;
 use crate::sql_state;
+use crate::statistics::{Counter, Statistics};
 
 /// How long an entry is used. A plan depends on the sizes of its tables, and on the number of slots.
 const LIFETIME: Duration = Duration::from_secs(30);
@@ -75,9 +76,22 @@ pub(crate) struct KeptPlan {
     basis: Basis,
     /// Whether a replica has left one of its statements to the batch engine.
     is_too_large: AtomicBool,
+    counter: OnceLock<Option<Counter>>,
 }
 
 impl KeptPlan {
+    /// Counts one of its statements that has succeeded.
+    pub(crate) fn count(
+        &self,
+        statistics: &Statistics,
+        asked: Asked<'_>,
+        time: Duration,
+        rows: u64,
+    ) {
+        let counter = self.counter.get_or_init(|| statistics.counter(asked.user, asked.statement));
+        statistics.count(counter.as_ref(), time, rows);
+    }
+
     /// Makes a replica send its later statements to the leader at once.
     pub(crate) fn note_too_large(&self) {
         self.is_too_large.store(true, Relaxed);
@@ -334,6 +348,7 @@ impl PlanCache<'_> {
             mirrors,
             basis,
             is_too_large: AtomicBool::new(false),
+            counter: OnceLock::new(),
         })))
     }
 

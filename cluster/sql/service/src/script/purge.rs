@@ -1,4 +1,5 @@
-//! Deletes the directories of tables that were dropped with PURGE.
+//! Deletes the directories of tables: for PURGE, and for [`expiry`](super::expiry) and
+//! [`temporary`](super::temporary).
 //!
 //! The catalog changes first. A file in `catalog/_purges`, the *mark*, has the name of a directory until
 //! that is gone, so that a later leader finishes the deletion. The mark precedes the change of the
@@ -12,20 +13,21 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_catalog::Materialization;
+use rainstorm_base::time::TimestampMs;
+use rainstorm_catalog::{DroppedTable, Materialization};
 use rainstorm_core::graph::{JobGraph, SinkTarget};
 use rainstorm_core::{Error, Result};
 use rainstorm_filesystem::overlap;
 use rainstorm_jobs::JobState;
-use rainstorm_planner::steps::{Purge, Step, ViewAction};
+use rainstorm_planner::steps::{PipelineStep, Purge, Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_sdfs::using_reserve;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::pipelines::Pipelines;
+use crate::directory_records::{self, MARKS, Record as _, RestorableJobs, TemporaryOwner};
 use crate::events::{Events, Stop, send};
 
-const MARKS: &str = "catalog/_purges";
 const FORMAT: Format = Format::new("purge", 1);
 /// The whole content of a mark.
 const HEADER: &str = "rainstorm purge 1\n";
@@ -50,7 +52,7 @@ fn certain(steps: &[Step]) -> &[Step] {
 
 /// Returns the name of a directory, which is also that of its mark.
 fn name_of(purge: &Purge) -> &str {
-    purge.directory.rsplit('/').next().unwrap_or(&purge.directory)
+    directory_records::name_of(&purge.directory)
 }
 
 fn directory_of(name: &str) -> Path {
@@ -70,18 +72,31 @@ impl Purges {
     }
 
     /// Refuses a script if a directory that it deletes is in use, and otherwise marks those that it
-    /// will certainly delete. The caller keeps the guard until it has committed the catalog.
+    /// will certainly delete. It also refuses the UNDROP of a table that has just expired. The caller keeps the guard until it has committed the catalog.
     pub(super) async fn prepare(
         &self,
         session: &str,
         steps: &[Step],
     ) -> Result<Option<MutexGuard<'_, ()>>> {
         let purges = purged_by(steps);
-        if purges.is_empty() {
+        let restored = steps.iter().filter_map(|step| match step {
+            Step::Pipeline(PipelineStep::Undrop(table)) => Some(table),
+            _ => None,
+        });
+        let restored: Vec<_> = restored.collect();
+        if purges.is_empty() && restored.is_empty() {
             return Ok(None);
         }
         self.check_unused(session, &purges).await?;
         let guard = self.turn.lock().await;
+        for table in restored {
+            let name = name_of(table);
+            let is_marked = self.written_ms(&Path::from(MARKS).join(name)).await?.is_some();
+            if is_marked || self.written_ms(&DroppedTable::path(name)).await?.is_none() {
+                let message = format!("the files of table '{}' have been deleted", table.table);
+                return Err(Error::Invalid(message));
+            }
+        }
         for purge in &purged_by(certain(steps)) {
             self.mark(name_of(purge)).await?;
         }
@@ -91,7 +106,7 @@ impl Purges {
     /// Refuses to delete a directory that a job or another session uses.
     pub(super) async fn check_unused(&self, session: &str, purges: &[Purge]) -> Result<()> {
         for purge in purges {
-            if let Some(user) = self.running_user(session, purge).await? {
+            if let Some(user) = self.running_user(session, &purge.directory).await? {
                 let Purge { table, directory, .. } = purge;
                 return Err(Error::Invalid(format!(
                     "cannot purge table '{table}': {user} uses its directory {directory}; stop that \
@@ -104,11 +119,33 @@ impl Purges {
 
     /// Deletes a directory without a client, unless the catalog uses it.
     pub(super) async fn discard(&self, directory: &str) {
-        let name = directory.rsplit('/').next().unwrap_or(directory);
-        let _guard = self.turn.lock().await;
-        if let Err(error) = async { self.mark(name).await.and(self.finish_purge(name).await) }.await
-        {
+        if let Err(error) = self.delete_directory(directory, &self.turn().await).await {
             tracing::warn!(directory, %error, "cannot delete the directory of a table yet");
+        }
+    }
+
+    /// Keeps all others from deleting directories, and from restoring dropped tables.
+    pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock().await
+    }
+
+    /// Like [`discard`](Self::discard), for a caller that has the turn.
+    pub(super) async fn delete_directory(
+        &self,
+        url: &str,
+        _turn: &MutexGuard<'_, ()>,
+    ) -> Result<()> {
+        let name = directory_records::name_of(url);
+        self.mark(name).await?;
+        self.finish_purge(name).await.map(drop)
+    }
+
+    /// Returns when a file was last written, if it exists.
+    pub(super) async fn written_ms(&self, path: &Path) -> Result<Option<TimestampMs>> {
+        match self.pipelines.node.files.head(path).await {
+            Ok(file) => Ok(Some(file.last_modified.timestamp_millis())),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(Error::storage(format!("read /{path}"), error)),
         }
     }
 
@@ -186,8 +223,12 @@ impl Purges {
             // While the commit log exists, a running query fails instead of reading some of the files.
             let (commits, files) =
                 (directory.clone().join("_commits"), self.files_in(&directory).await?);
-            let (log, data) = files.into_iter().partition(|it| it.prefix_matches(&commits));
+            let (mut log, data): (Vec<_>, _) =
+                files.into_iter().partition(|file| file.prefix_matches(&commits));
             self.delete(data).await?;
+            for record in [DroppedTable::path(name), TemporaryOwner::path(name)] {
+                log.extend(self.written_ms(&record).await?.map(|_| record));
+            }
             self.delete(log).await?;
         }
         self.delete(vec![Path::from(MARKS).join(name)]).await?;
@@ -196,15 +237,15 @@ impl Purges {
 
     /// Describes a job or another session that uses a directory. The planner has checked the catalog,
     /// and with it the jobs of views.
-    async fn running_user(&self, session: &str, purge: &Purge) -> Result<Option<String>> {
-        let (jobs, directory) = (self.pipelines.jobs.list(), &purge.directory);
+    async fn running_user(&self, session: &str, directory: &str) -> Result<Option<String>> {
+        let jobs = self.pipelines.jobs.list();
         for job in jobs.iter().filter(|job| !self.pipelines.views.has_job(&job.name)) {
             let running = self.pipelines.jobs.find(&job.id).filter(|it| !it.state().is_end());
             let is_user = match running.and_then(|it| it.scalable()) {
                 Some(scalable) => uses(&scalable.graph, directory),
                 None if job.is(JobState::Suspended) => {
                     let record = self.pipelines.node.job_records().read(&job.name).await?;
-                    record.definitions().catalog.contains(name_of(purge))
+                    record.definitions().catalog.contains(directory_records::name_of(directory))
                 }
                 None => false,
             };
@@ -214,6 +255,20 @@ impl Purges {
         }
         let user = self.pipelines.planner.sessions.user_of(directory, session);
         Ok(user.map(|name| format!("the temporary table or view '{name}' of another session")))
+    }
+
+    /// Reads the records of the jobs that can be restored, apart from those of views.
+    pub(super) async fn restorable_jobs(&self) -> Result<RestorableJobs> {
+        let Pipelines { node, views, .. } = &*self.pipelines;
+        RestorableJobs::read(&node.files, |name| !views.has_job(name)).await
+    }
+
+    /// Describes a job or a session that uses a directory, or a stopped job that may need it.
+    pub(super) async fn user(&self, url: &str, jobs: &RestorableJobs) -> Result<Option<String>> {
+        match jobs.user_of(url) {
+            Some(job) => Ok(Some(format!("job {job}"))),
+            None => self.running_user("", url).await,
+        }
     }
 
     async fn mark(&self, name: &str) -> Result<()> {
@@ -230,7 +285,7 @@ impl Purges {
             .map_err(|error| Error::storage(format!("list {directory}"), error))
     }
 
-    async fn delete(&self, files: Vec<Path>) -> Result<()> {
+    pub(super) async fn delete(&self, files: Vec<Path>) -> Result<()> {
         let deleted = self.pipelines.node.files.delete_stream(stream::iter(files).map(Ok).boxed());
         let deleted = deleted.try_collect::<Vec<_>>().await;
         deleted.map(drop).map_err(|error| Error::storage("delete the files of a table", error))

@@ -52,6 +52,16 @@ pub(crate) enum Answer {
     Written(Written),
 }
 
+impl Answer {
+    /// Returns how many rows it has, or has written.
+    fn rows(&self) -> u64 {
+        match self {
+            Self::Rows { rows, .. } => rows.num_rows() as u64,
+            Self::Written(written) => written.count,
+        }
+    }
+}
+
 /// The values of a statement.
 enum Input {
     /// The rows of an INSERT, with the columns of its table.
@@ -135,6 +145,7 @@ impl Scripts {
         client: Option<Arc<Client>>,
         filling: Filling<'_>,
     ) -> Result<Option<Answer>, Stop> {
+        let began = self.node.clock.instant();
         let alterations = self.sessions.transactions.alterations.count();
         let Some(state) = self.planner.sessions.get_or_new(asked.session) else { return Ok(None) };
         let current = self.sessions.transactions.enter(asked.transaction(&state));
@@ -174,6 +185,12 @@ impl Scripts {
             _ => return Ok(None),
         };
         current.set_idle_timeout(kept.limits.idle_timeout);
+        let time = self.node.clock.instant().since(began);
+        match &answer {
+            Ok(Some(answer)) => kept.count(&self.statistics, asked, time, answer.rows()),
+            Ok(None) => {}
+            Err(_) => self.statistics.count_failure(time),
+        }
         let quoting = Quoting::allowed_if(answer.is_ok() || kept.planned.needs.hidden_reads() == 0);
         answer.inspect_err(|_| current.fail()).map_err(|stop| quoting.stop(stop))
     }

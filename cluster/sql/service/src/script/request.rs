@@ -9,11 +9,13 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished};
 use rainstorm_timeline::Timestamp;
 
+use super::plans::{SHORT_BYTES, only_statement};
 use super::replicas::report_floor;
 use super::transaction::implicit::ImplicitControl;
 use super::{Resumed, Scripts, split};
-use crate::events::{Events, send};
+use crate::events::{Events, Stop, send};
 use crate::session::advisory::check_not_lost;
+use crate::statistics::counting_rows;
 
 impl Scripts {
     /// Like [`execute`](Self::execute), but its messages may name any object.
@@ -33,12 +35,7 @@ impl Scripts {
             self.control_implicit(control, &request, &events).boxed().await
         } else {
             match self.answer_repeated(&request, &events).boxed().await.transpose() {
-                None if resumed.is_none()
-                    && let Some(parts) = split::parts(&request) =>
-                {
-                    self.run_parts(&request, parts, &events).boxed().await
-                }
-                None => Arc::clone(&self).run(request, resumed, &events).await,
+                None => self.run_counted(request, resumed, &events).boxed().await,
                 Some(answered) => answered,
             }
         };
@@ -66,5 +63,39 @@ impl Scripts {
         };
         // The client may have disconnected.
         let _ = send(&events, last).await;
+    }
+
+    /// Runs a request that has no cached answer, and adds it to the statistics.
+    async fn run_counted(
+        self: &Arc<Self>,
+        request: ExecuteRequest,
+        resumed: Option<Resumed>,
+        events: &Events,
+    ) -> Result<Timestamp, Stop> {
+        let began = self.node.clock.instant();
+        let is_counted = !request.detached;
+        let user = request.variables.get(USER).cloned();
+        let statement =
+            (request.text.len() <= SHORT_BYTES).then(|| only_statement(&request)).flatten();
+        let run = async {
+            match split::parts(&request).filter(|_| resumed.is_none()) {
+                Some(parts) => self.run_parts(&request, parts, events).boxed().await,
+                None => Arc::clone(self).run(request, resumed, events).await,
+            }
+        };
+        let (ended, rows) = counting_rows(run.boxed()).await;
+        let time = self.node.clock.instant().since(began);
+        match &ended {
+            Ok(_) if is_counted => {
+                let counter =
+                    statement.and_then(|text| self.statistics.counter(user.as_deref(), &text));
+                self.statistics.count(counter.as_ref(), time, rows);
+            }
+            Err(Stop::Failed(_) | Stop::Cancelled(_)) if is_counted => {
+                self.statistics.count_failure(time);
+            }
+            _ => {}
+        }
+        ended
     }
 }

@@ -81,6 +81,23 @@ impl Sessions {
         listed.filter(|session| !session.has_ended(now_ms)).collect()
     }
 
+    /// Counts the sessions of each protocol in each state.
+    pub(crate) fn counts(&self) -> Vec<(&'static str, &'static str, usize)> {
+        let sessions = self.list(None);
+        let mut counts = Vec::new();
+        for protocol in [Protocol::CommandLine, Protocol::Http, Protocol::Postgres] {
+            for state in ["active", "waiting", "idle", "idle in transaction"] {
+                let own = sessions.iter().filter(|session| session.client.protocol == protocol);
+                counts.push((
+                    protocol.name(),
+                    state,
+                    own.filter(|session| session.state() == state).count(),
+                ));
+            }
+        }
+        counts
+    }
+
     /// Returns the rows of `pg_stat_activity` for a user.
     pub(super) fn activities(&self, user: Option<&User>) -> Vec<pg_catalog::Activity> {
         let activity = |session: ListedSession| pg_catalog::Activity {

@@ -14,18 +14,20 @@ use futures::future::{OptionFuture, try_join_all};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Change};
+use rainstorm_catalog::{Catalog, Change, Namespace};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_macros::boxed;
 use rainstorm_planner::error::SqlErrors;
+use rainstorm_planner::steps::DROPPED_TABLE_RETENTION;
 use rainstorm_planner::{self as released, CatalogFiles, Planner, StoredCatalog};
 use rainstorm_sdfs::using_reserve;
 use rainstorm_timeline::{CatalogHead, Opener, Timeline, WithCatalog, stored_catalog};
 use tokio::sync::watch;
 
 use super::dropped::{Dropped, names_in};
+use crate::directory_records::{self, ClusterSettings, name_of};
 use crate::planning_threads;
 
 const PATH: &str = "catalog/default";
@@ -51,6 +53,22 @@ impl Snapshot {
 
     fn e_tag(&self) -> Option<String> {
         self.version.as_ref()?.e_tag.clone()
+    }
+
+    /// Records what a change drops. The first change of a new cluster also gives those tables a retention.
+    async fn record_removals(
+        &self,
+        after: &Catalog,
+        changes: &[(Namespace, String, Change)],
+        store: &dyn ObjectStore,
+    ) -> Result<Dropped> {
+        if self.version.is_none() {
+            ClusterSettings::set_retention(store, Some(DROPPED_TABLE_RETENTION), false).await?;
+        }
+        for table in released::dropped_tables(changes, &self.catalog, after) {
+            directory_records::write(store, name_of(&table.directory), &table).await?;
+        }
+        self.dropped.record((&self.catalog, after), changes, store).await
     }
 
     /// Returns whether a statement has dropped the view with this id or the log with this URL. If the
@@ -191,8 +209,7 @@ impl SharedCatalog {
             self.changes.send_replace(());
             return Ok(false);
         }
-        let dropped =
-            base.dropped.record((&base.catalog, &catalog), &changes, &*self.store).await?;
+        let dropped = Box::pin(base.record_removals(&catalog, &changes, &*self.store)).await?;
         if !others.is_empty() {
             // A reader of the new rows must not get the old definitions, so it waits for `io`.
             *lock(&self.cached) = None;

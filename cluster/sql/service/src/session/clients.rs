@@ -71,7 +71,7 @@ type ClientsByName = Mutex<HashMap<String, Weak<Client>>>;
 /// One client.
 #[derive(Debug)]
 pub(crate) struct Client {
-    name: String,
+    pub(crate) name: String,
     pub(crate) id: i32,
     /// The identity of its user. Without one, it has the rights of an admin.
     pub(crate) user: Option<String>,
@@ -109,6 +109,8 @@ pub(crate) struct Activity {
     pub(crate) statement: String,
     /// When that began.
     pub(crate) statement_ms: TimestampMs,
+    /// The session of its last statement that had one.
+    pub(crate) session: String,
     /// Its `application_name`.
     pub(crate) application: String,
     /// When a statement last began or ended.
@@ -211,6 +213,9 @@ impl Clients {
             if let Some(name) = request.variables.get(&format!("{VARIABLE_PREFIX}{APPLICATION}")) {
                 lock(&client.activity).application.clone_from(name);
             }
+            if !request.session.is_empty() {
+                lock(&client.activity).session.clone_from(&request.session);
+            }
             if protocol == Protocol::CommandLine {
                 lock(&self.retained).put(name.to_owned(), Arc::clone(&client));
             }
@@ -258,7 +263,10 @@ impl Clients {
 
     /// Returns the client that waits for a request. A submitted script has none.
     pub(crate) fn of(&self, request: &ExecuteRequest) -> Option<Arc<Client>> {
-        let name = name_of(request).filter(|_| !request.detached)?;
+        self.find(name_of(request).filter(|_| !request.detached)?)
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<Arc<Client>> {
         lock(&self.all).get(name)?.upgrade()
     }
 

@@ -1,11 +1,14 @@
-//! `rainstorm fs fsck`: verifies the replicas of all chunks.
+//! `rainstorm fs fsck`: verifies the replicas of all chunks, and reports the files of tables that nothing owns.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use rainstorm_proto::chunks::HeldChunk;
 use rainstorm_sdfs::RemoteStore;
+use rainstorm_sql_service::unowned_directories;
 
 use crate::cli::args::FsTarget;
 use crate::cli::command::ring::{RingView, intact_chunks};
@@ -13,6 +16,7 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::progress::TransferProgress;
+use crate::cli::stderr::write_stderr;
 
 /// The number of chunks verified in one round.
 const CHUNKS_TOGETHER: usize = 256;
@@ -24,6 +28,60 @@ struct Report {
     files: BTreeMap<String, Vec<HeldChunk>>,
     /// The number of intact replicas of each chunk.
     copies: BTreeMap<Bytes, usize>,
+}
+
+impl Report {
+    /// Leaves out the files that lack replicas because they were deleted or replaced during the check.
+    async fn forget_deleted(
+        &mut self,
+        view: &mut RingView,
+        store: &RemoteStore,
+        wanted: usize,
+    ) -> Result<()> {
+        for (path, chunks) in std::mem::take(&mut self.files) {
+            let is_whole = chunks.iter().all(|chunk| self.copies.get(&chunk.hash) >= Some(&wanted));
+            if is_whole || chunks_of(view, store, &path).await?.as_ref() == Some(&chunks) {
+                self.files.insert(path, chunks);
+            }
+        }
+        let used: BTreeSet<_> = self.files.values().flatten().map(|chunk| &chunk.hash).collect();
+        self.copies.retain(|hash, _| used.contains(hash));
+        Ok(())
+    }
+}
+
+/// Returns the chunks of a file, or `None` if it has been deleted.
+async fn chunks_of(
+    view: &mut RingView,
+    store: &RemoteStore,
+    path: &str,
+) -> Result<Option<Vec<HeldChunk>>> {
+    let Ok(chunks) = view.chunks_of(path).await else {
+        let file = Path::parse(path).map_err(|error| CliError::failed("invalid path", &error))?;
+        return match store.head(&file).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            _ => view.chunks_of(path).await.map(Some),
+        };
+    };
+    Ok(Some(chunks))
+}
+
+/// Prints the directories of tables at or below `path` that nothing owns.
+async fn report_unowned(store: &RemoteStore, path: &Path) -> Result<()> {
+    match unowned_directories(Arc::new(store.clone())).await {
+        Ok(directories) => {
+            let below = directories.iter().filter(|(directory, _)| directory.prefix_matches(path));
+            let lines = below.map(|(directory, bytes)| {
+                format!("no table, view or job owns the {bytes} bytes in /{directory}\n")
+            });
+            write_results(lines.collect::<Vec<_>>().concat().as_bytes())
+        }
+        // The replicas matter most when the catalog is damaged.
+        Err(error) => {
+            write_stderr(&format!("warning: cannot tell which files nothing owns: {error}\n"));
+            Ok(())
+        }
+    }
 }
 
 /// Verifies the chunks of the files below `path` on all nodes, and prints a summary.
@@ -40,8 +98,9 @@ pub(super) async fn check(
     let mut report = Report::default();
     let (files, _) = store.list_at_index(path).await?;
     for file in files.into_iter().filter(|file| file.chunks > 0) {
-        let chunks = view.chunks_of(&file.path).await?;
-        report.files.insert(file.path, chunks);
+        if let Some(chunks) = chunks_of(&mut view, store, &file.path).await? {
+            report.files.insert(file.path, chunks);
+        }
     }
     let chunks: BTreeMap<Bytes, HeldChunk> =
         report.files.values().flatten().map(|chunk| (chunk.hash.clone(), chunk.clone())).collect();
@@ -56,6 +115,7 @@ pub(super) async fn check(
     }
     drop(meter);
     let wanted = view.copies();
+    report.forget_deleted(&mut view, store, wanted).await?;
     let few = report.copies.values().filter(|copies| **copies < wanted).count();
     let text = format!(
         "{} files in {} chunks, of which {few} are on fewer than {wanted} nodes\n",
@@ -63,6 +123,7 @@ pub(super) async fn check(
         report.copies.len(),
     );
     write_results(text.as_bytes())?;
+    report_unowned(store, path).await?;
     let is_lost = |chunk: &HeldChunk| report.copies.get(&chunk.hash) == Some(&0);
     let lost: BTreeSet<&String> = report
         .files

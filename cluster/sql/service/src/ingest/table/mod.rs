@@ -120,7 +120,7 @@ struct ReadBody {
     remarks: Remarks,
 }
 
-/// What the sender of a body should know.
+/// The findings that the sender of a body is told.
 struct Remarks {
     ignored_keys: Vec<String>,
     warnings: Vec<String>,

@@ -113,6 +113,9 @@ impl Feeding<'_> {
         }
         self.lease.pass(request.passed_barrier);
         self.feed.release(&request.released);
+        for report in &request.statistics {
+            self.scripts.statistics.add_report(report);
+        }
         for url in &request.unfollowed {
             self.feed.unfollow(url);
         }

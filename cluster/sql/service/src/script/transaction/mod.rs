@@ -195,6 +195,16 @@ impl Transactions {
         client.unlock(None);
     }
 
+    /// Returns whether a rollback could bring back a temporary table that uses a directory.
+    pub(in crate::script) fn may_restore(&self, directory: &str) -> bool {
+        let open: Vec<_> = lock(&self.open).values().cloned().collect();
+        open.iter().any(|transaction| {
+            let state = lock(&transaction.state);
+            let mut earlier = state.temporaries.iter().chain(&state.undone.temporary);
+            earlier.any(|objects| objects.user_of(directory).is_some())
+        })
+    }
+
     /// Returns the owners of the locks of the open transactions.
     pub(in crate::script) fn open_owners(&self) -> HashSet<OwnerId> {
         lock(&self.open).values().map(|transaction| transaction.locks.id).collect()

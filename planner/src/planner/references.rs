@@ -1,0 +1,59 @@
+//! Keeps foreign keys and owned sequences in step with the tables and columns that they name.
+
+use rainstorm_catalog::{Catalog, Change, Namespace, TableDefinition, TableKind};
+
+use super::ScriptPlanner;
+use crate::steps::Step;
+
+impl ScriptPlanner<'_> {
+    /// Removes the foreign keys and the sequences that depend on the tables which a statement has dropped.
+    pub(super) fn follow_dropped(&mut self, before: &Catalog) {
+        for (namespace, name, change) in self.session.catalog.changes_since(before) {
+            if (namespace, change) == (Namespace::Relation, Change::Dropped) {
+                self.follow_references(&name, &|_| None);
+            }
+        }
+    }
+
+    /// Gives the foreign keys and the sequences that name columns of a table their new names, and removes
+    /// those of a column that has none.
+    pub(super) fn follow_references(
+        &mut self,
+        name: &str,
+        renamed: &dyn Fn(&String) -> Option<String>,
+    ) {
+        for user in self.users_of(name) {
+            let (mut table, mut lost) = (TableDefinition::clone(&user), Vec::new());
+            table.attributes.declarations.foreign_keys.retain_mut(|key| {
+                let columns: Option<Vec<_>> = key.referenced.iter().map(renamed).collect();
+                match columns {
+                    _ if key.table != name => {}
+                    Some(columns) => key.referenced = columns,
+                    None => lost.push(key.name.clone()),
+                }
+                !lost.contains(&key.name)
+            });
+            for key in lost {
+                self.push(Step::Warning {
+                    message: format!("the foreign key '{key}' of '{}' is dropped too", user.name),
+                });
+            }
+            if let TableKind::Sequence(sequence) = &mut table.kind
+                && let Some((_, column)) =
+                    sequence.owned_by.as_mut().filter(|(owner, _)| owner == name)
+            {
+                match renamed(column) {
+                    Some(new) => *column = new,
+                    None if self.users_of(&user.name).is_empty() && !user.temporary => {
+                        self.session.catalog.remove_exact_relation(&user.name);
+                        continue;
+                    }
+                    None => sequence.owned_by = None,
+                }
+            }
+            if table != *user {
+                self.put_table(table);
+            }
+        }
+    }
+}
