@@ -585,6 +585,31 @@ class Purges(Scenario):
         return {"left": query(left), "kept": query("SELECT * FROM kept")}
 
 
+class DroppedTables(Scenario):
+    """A killed leader with a dropped table, a retention, and a temporary table that a job keeps."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""CREATE SCHEMA shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, s STRING);
+            CREATE INDEX ON shop.orders (s); INSERT INTO shop.orders VALUES (1, 'a'), (2, 'b');
+            ALTER SYSTEM SET dropped_table_retention = '36500 days'; DROP TABLE shop.orders""")
+        cluster.sql("""SET 'pipeline.name' = 'filler';
+            CREATE TEMPORARY TABLE work AS SELECT 1 AS n""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        days = "TIMESTAMPDIFF(DAY, dropped, expires)"
+        return {"dropped": query(f"SELECT name, {days} AS days FROM rainstorm.dropped_tables")}
+
+    def commands(self) -> list[Command]:
+        return [query("UNDROP TABLE shop.orders; INSERT INTO shop.orders VALUES (3, 'b')")]
+
+    def final_checks(self) -> dict[str, Command]:
+        kept = "SELECT COUNT(*) AS n FROM rainstorm.files WHERE path LIKE '%/work-%.parquet'"
+        orders = "SELECT id FROM shop.orders WHERE s = 'b'"
+        return {**self.stored_checks(), "orders": query(orders), "temporary": query(kept)}
+
+
 class PostgresDialect(Scenario):
     """Definitions in the dialect postgres, a sequence, and a transaction only on the timeline."""
 
@@ -1248,6 +1273,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Results("results"),
         LargeGroups("large_groups"),
         DividedViews("divided_views"),
+        DroppedTables("dropped_tables"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),

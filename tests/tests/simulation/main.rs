@@ -2,6 +2,7 @@
 //! what their clients see with a model. `docs/internals/testing.md` describes it.
 //!
 //! - `run`: one run, which consists of rounds; `settings`: what a run draws from
+//! - `ageing`: a run of weeks, in which nothing may grow
 //! - `clients`: write, read, subscribe and change the schema, through SQL
 //! - `cluster`: the nodes and their faults
 //! - `connector`: the external database that a source mirrors and sinks write
@@ -10,6 +11,7 @@
 //!
 //! Each run has a process of its own, because libraries keep state that would differ in a second run.
 
+mod ageing;
 mod clients;
 mod cluster;
 mod connector;
@@ -25,7 +27,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use rainstorm_base::test_size;
 use tokio::process::Command;
 
-use crate::settings::{MISTAKE, Mistake, SEED, Settings};
+use crate::settings::{DAYS, MISTAKE, Mistake, SEED, Settings};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -62,16 +64,17 @@ fn main() -> ExitCode {
     if cfg!(target_os = "linux") {
         trials.push(Trial::test("the_same_seed_gives_the_same_run", move || repeats(first)));
     }
+    trials.push(Trial::test("nothing_grows_over_weeks", move || ages(first)));
     trials.extend(Mistake::ALL.map(|mistake| {
         Trial::test(format!("a_planted_mistake_is_noticed::{mistake:?}"), move || notices(mistake))
     }));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
-fn run_in_child(seed: u64, mistake: Option<Mistake>) -> Result<Outcome, Failed> {
+fn run_in_child(seed: u64, variable: Option<(&str, String)>) -> Result<Outcome, Failed> {
     let mut command = Command::new(std::env::current_exe()?);
     command.env(SEED, seed.to_string()).kill_on_drop(true);
-    command.envs(mistake.map(|mistake| (MISTAKE, format!("{mistake:?}"))));
+    command.envs(variable);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let output =
         runtime.block_on(async { tokio::time::timeout(RUN_TIMEOUT, command.output()).await });
@@ -91,6 +94,15 @@ fn passes(seed: u64) -> Result<(), Failed> {
     let lines: Vec<_> = trace.lines().filter(|line| !line.contains(" store: ")).collect();
     let last = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
     Err(format!("{last}\n{errors}\nrepeat it with {SEED}={seed}").into())
+}
+
+fn ages(seed: u64) -> Result<(), Failed> {
+    let days = test_size::count("RAINSTORM_SIMULATION_AGE", 21, 140).to_string();
+    let Outcome { status, trace, errors } = run_in_child(seed, Some((DAYS, days.clone())))?;
+    let usage: Vec<_> = trace.lines().filter(|line| line.contains("ageing")).collect();
+    let failure =
+        format!("{}\n{errors}\nrepeat it with {SEED}={seed} {DAYS}={days}", usage.join("\n"));
+    if status == Some(0) { Ok(()) } else { Err(failure.into()) }
 }
 
 fn run_for(first: u64, time: Duration) -> Result<(), Failed> {
@@ -120,7 +132,9 @@ fn repeats(seed: u64) -> Result<(), Failed> {
 
 fn notices(mistake: Mistake) -> Result<(), Failed> {
     for seed in 1..=SEEDS_PER_MISTAKE {
-        if run_in_child(seed, Some(mistake))?.status == Some(world::VIOLATION_STATUS) {
+        if run_in_child(seed, Some((MISTAKE, format!("{mistake:?}"))))?.status
+            == Some(world::VIOLATION_STATUS)
+        {
             return Ok(());
         }
     }

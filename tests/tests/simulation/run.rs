@@ -9,6 +9,7 @@ use rainstorm_base::threads::PLAN_STACK_BYTES;
 use tokio::task::JoinHandle;
 use tracing_subscriber::EnvFilter;
 
+use crate::ageing;
 use crate::clients::writer::Writer;
 use crate::clients::{Client, guest, reader, schema, source, subscriber, windows};
 use crate::cluster::{Cluster, FAULTS, Fault};
@@ -72,6 +73,10 @@ impl Run {
     }
 
     fn finish(mut self) -> ! {
+        if let Some(days) = self.world.settings.days {
+            ageing::check(self.world, &mut self.cluster, days);
+            std::process::exit(0)
+        }
         let mut client = self.client("schema");
         self.cluster.finish("the schema exists", async move {
             schema::set_up(&mut client).await;

@@ -4,6 +4,8 @@ use rainstorm_base::test_size;
 
 pub(crate) const SEED: &str = "RAINSTORM_SIMULATION_SEED";
 pub(crate) const MISTAKE: &str = "RAINSTORM_SIMULATION_MISTAKE";
+/// If it is set, the run lasts for this many days of a light load.
+pub(crate) const DAYS: &str = "RAINSTORM_SIMULATION_DAYS";
 const WITHOUT: &str = "RAINSTORM_SIMULATION_WITHOUT";
 
 /// A broken promise of the cluster's surroundings. Its effects must fail a run.
@@ -32,6 +34,7 @@ impl Mistake {
 pub(crate) struct Settings {
     pub(crate) seed: u64,
     pub(crate) mistake: Option<Mistake>,
+    pub(crate) days: Option<u64>,
     /// The names of the actions and faults that are left out, to narrow a failure down.
     without: Vec<String>,
 }
@@ -44,6 +47,7 @@ impl Settings {
         Some(Self {
             seed: test_size::variable(SEED)?,
             mistake: Mistake::ALL.into_iter().find(|known| format!("{known:?}") == mistake),
+            days: test_size::variable(DAYS),
             without: without.split(',').map(str::to_owned).collect(),
         })
     }

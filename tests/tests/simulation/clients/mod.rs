@@ -34,7 +34,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    fn rows(&self) -> Vec<Vec<i64>> {
+    pub(crate) fn rows(&self) -> Vec<Vec<i64>> {
         self.batches.iter().flat_map(|batch| integers(batch.columns())).collect()
     }
 }
@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Repeats a statement until it succeeds.
-    async fn insist(&mut self, sql: &str) -> Answer {
+    pub(crate) async fn insist(&mut self, sql: &str) -> Answer {
         loop {
             match self.execute(sql).await {
                 Ok(answer) => return answer,

@@ -28,6 +28,14 @@ impl Time {
         *lock(&self.now)
     }
 
+    /// Jumps ahead at once, as if all machines had been suspended.
+    pub(super) fn skip(&self, time: Duration) {
+        let limit = self.now() + time;
+        while self.now() < limit {
+            self.advance(limit);
+        }
+    }
+
     /// Jumps to the next deadline and wakes its sleepers, or jumps to `limit` if that comes first.
     pub(super) fn advance(&self, limit: Duration) {
         let mut sleepers = lock(&self.sleepers);

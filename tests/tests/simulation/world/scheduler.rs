@@ -77,6 +77,17 @@ impl Scheduler {
         self.processes.get_mut(name).expect("the process runs").is_frozen = is_frozen;
     }
 
+    /// Lets time pass in which no process runs.
+    pub(crate) fn skip(&mut self, time: Duration) {
+        self.time.skip(time);
+        self.next_timer_check = self.time.now();
+    }
+
+    /// Counts the tasks of all processes.
+    pub(crate) fn tasks(&self) -> usize {
+        self.processes.values().map(|process| process.runtime.metrics().num_alive_tasks()).sum()
+    }
+
     pub(crate) fn run_for(&mut self, time: Duration) {
         self.run_until(time, || false);
     }

@@ -1,6 +1,7 @@
 //! An object store in memory, whose calls take time and can fail before or after their effect.
 
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
@@ -28,11 +29,18 @@ pub(crate) struct Store {
     files: Arc<InMemory>,
     /// The files that were written on the condition that they did not exist, in order.
     created: Arc<Mutex<Vec<Path>>>,
+    /// The number of bytes that have been written.
+    pub(crate) written_bytes: Arc<AtomicUsize>,
 }
 
 impl Store {
     pub(crate) fn new(world: &'static World) -> Self {
-        Self { world, files: Arc::default(), created: Arc::default() }
+        Self {
+            world,
+            files: Arc::default(),
+            created: Arc::default(),
+            written_bytes: Arc::default(),
+        }
     }
 
     /// Returns a store with a copy of the present files.
@@ -85,7 +93,8 @@ impl ObjectStore for Store {
         payload: PutPayload,
         mut options: PutOptions,
     ) -> Result<PutResult> {
-        let Self { world, files, created } = self.clone();
+        let Self { world, files, created, .. } = self.clone();
+        self.written_bytes.fetch_add(payload.content_length(), Relaxed);
         let path = location.clone();
         if world.has_mistake(Mistake::StoreIgnoresConditions) {
             options.mode = PutMode::Overwrite;
