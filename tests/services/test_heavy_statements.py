@@ -1,4 +1,4 @@
-"""Ordinary heavy statements on nodes that are killed at twice their memory limit, as in a container.
+"""Ordinary heavy statements on nodes that are killed at twice their memory limit.
 
 The quick form has few events, and leaves out the statements that take seconds.
 """
@@ -51,8 +51,10 @@ OTHERS = [
     "SELECT id, body FROM documents ORDER BY body OFFSET 900",
     f"SELECT * FROM events ORDER BY note OFFSET {EVENTS - 1}",
     "SELECT max(b.note) FROM events a JOIN events b ON a.note = b.note",
-    "SELECT sum(octet_length(d.body)) FROM events e JOIN documents d ON d.id = e.kind AND e.id < 3000",
-    "SELECT max(n) FROM (SELECT row_number() OVER (PARTITION BY kind ORDER BY note) AS n FROM events) w",
+    "SELECT sum(octet_length(d.body)) FROM events e JOIN documents d "
+    "ON d.id = e.kind AND e.id < 3000",
+    "SELECT max(n) FROM (SELECT row_number() OVER (PARTITION BY kind ORDER BY note) AS n "
+    "FROM events) w",
     "SELECT octet_length(string_agg(body, '')) FROM documents",
     "SELECT cardinality(array_agg(note)) FROM events",
     "UPDATE documents SET body = body || '.'",
