@@ -2,6 +2,7 @@
 
 import gc
 import os
+import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -109,6 +110,13 @@ class Workbench:
     def table_directories(self):
         paths = self.sql("select path from rainstorm.files where path like '/tables/%'")
         return {path.split("/")[2] for (path,) in paths}
+
+    def wait_for_directories(self, expected):
+        """The files of temporary tables are deleted in the background."""
+        deadline = time.monotonic() + 30
+        while self.table_directories() != expected and time.monotonic() < deadline:
+            time.sleep(0.2)
+        assert self.table_directories() == expected
 
     def subscribe(self, view):
         connection = self.connect()

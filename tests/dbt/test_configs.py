@@ -35,7 +35,7 @@ class TestMaterializedView:
         assert bench.sql("select id, a, b from items") == [(1, 2, 3), (2, 4, 5)]
         counts.wait_for([("1", "1"), ("2", "1")])
         assert bench.jobs() == jobs
-        assert bench.table_directories() == directories
+        bench.wait_for_directories(directories)
         assert [row[2] for row in bench.sql("show indexes from counts")] == ["id, n"]
         assert grantees() == ["second"]
         freshness = "select freshness_ms from rainstorm.materialized_views where job_id = '{}'"

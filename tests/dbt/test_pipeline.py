@@ -77,7 +77,7 @@ class TestSecondRun(Pipeline):
             f"select job_id from rainstorm.jobs where job_id like '%{bench.schema[:20]}%export%'"
         )
         assert bench.sql(started) == [(jobs["export"],)]
-        assert bench.table_directories() == directories
+        bench.wait_for_directories(directories)
 
 
 class TestChangedModels(Pipeline):

@@ -68,7 +68,7 @@ class RainstormAdapter(PostgresAdapter):
         """Does nothing. The links tell the cache what a CASCADE drops, and there is none."""
 
     def post_model_hook(self, config: Options, context: object) -> None:
-        """Deletes the files of temporary tables, which would outlive the session."""
+        """Drops the temporary tables of a model, because its session may serve further ones."""
         if config.get("materialized") in ("incremental", "snapshot"):
             self.connections.end_transaction("rollback")
             query = "select name from rainstorm.relations where is_temporary and kind = 'table'"
