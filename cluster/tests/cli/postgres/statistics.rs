@@ -9,7 +9,7 @@ async fn statements_are_counted_by_their_shapes_whether_or_not_their_plans_are_c
     raw.rows("CREATE TABLE t (id int PRIMARY KEY, s text)").await;
     for id in 1..=6 {
         raw.rows(&format!("INSERT INTO t VALUES ({id}, 'a'), ({}, 'b')", id + 10)).await;
-        raw.rows(&format!("SELECT s FROM t WHERE id = {}", id + 3)).await;
+        raw.rows(&format!("SELECT s FROM t WHERE id = {}", id + 100 * (id % 2))).await;
     }
     assert_eq!(raw.state("INSERT INTO t VALUES (1, 'again')").await, "23505");
     let listed = "SELECT query, calls, rows, 0 < min_exec_time AND min_exec_time <= max_exec_time
