@@ -35,13 +35,6 @@ pub const TARGET_BATCH_ROWS: usize = 8192;
 #[doc(hidden)]
 pub const TARGET_BATCH_BYTES: usize = 8 << 20;
 
-/// Returns [`TARGET_BATCH_BYTES`], or less under a low memory limit.
-#[doc(hidden)]
-#[must_use]
-pub fn target_batch_bytes() -> usize {
-    crate::memory::buffer_bytes(TARGET_BATCH_BYTES)
-}
-
 /// Rows of a stream, each with a weight: +1 inserts the row, and -1 retracts one equal row.
 ///
 /// A batch without weights consists of insertions and has no overhead. Otherwise there is exactly

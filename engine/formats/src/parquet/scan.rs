@@ -16,7 +16,8 @@ use parquet::arrow::arrow_reader::{
 use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
 use parquet::errors::Result;
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
-use rainstorm_core::batch::{TARGET_BATCH_ROWS, target_batch_bytes};
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::memory::buffer_bytes;
 
 use super::direct::{GroupDecoder, Layout};
 use super::fetch::ParquetBytes;
@@ -244,7 +245,7 @@ fn fitting_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
             column.uncompressed_size().max(column.unencoded_byte_array_data_bytes().unwrap_or(0))
         };
         let bytes = leaves.iter().map(decoded_bytes).sum::<i64>();
-        (target_batch_bytes() as i64).saturating_mul(group.num_rows()) / bytes.max(1)
+        (buffer_bytes(TARGET_BATCH_BYTES) as i64).saturating_mul(group.num_rows()) / bytes.max(1)
     };
     let rows = groups.filter(|group| group.num_rows() > 0).map(group_rows).min();
     // Not every writer records the size of decoded values, which can be far larger than encoded ones.

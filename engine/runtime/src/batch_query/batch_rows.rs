@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, Weak};
 
 use arrow::datatypes::{DataType, Schema};
 use futures::future::join_all;
-use rainstorm_core::batch::target_batch_bytes;
+use rainstorm_core::batch::TARGET_BATCH_BYTES;
+use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::sync::lock;
 
 use super::queue::Queue;
@@ -63,7 +64,7 @@ impl BatchRows {
             samples.iter().filter_map(Weak::upgrade).take(SAMPLED_TABLES_MAX).collect();
         let widths = join_all(queues.iter().map(|queue| queue.peek_row_bytes())).await;
         if let Some(widest) = widths.into_iter().flatten().max() {
-            self.lower_to(target_batch_bytes() / widest.max(1));
+            self.lower_to(buffer_bytes(TARGET_BATCH_BYTES) / widest.max(1));
         }
     }
 }
