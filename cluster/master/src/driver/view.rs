@@ -100,7 +100,8 @@ impl View {
             due: None,
             triggered: Triggered::default(),
             manifest: None,
-            has_garbage: false,
+            // Resuming the job has copied a manifest, which outdates an earlier one.
+            has_garbage: true,
             next_copy: Instant::MIN,
             is_copied: false,
         }
