@@ -79,9 +79,9 @@ mod privileges;
 mod python;
 mod query;
 mod rejects;
-
 mod resolve;
 mod rewrite;
+mod samples;
 pub mod settings;
 mod show;
 #[doc(hidden)]

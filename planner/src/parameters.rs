@@ -2,8 +2,7 @@
 //!
 //! No rule before the optimizer knows of parameters. The statement is planned with its own values, and again
 //! with samples. If the two analyzed plans differ in just those values, each constant with a sample becomes a
-//! parameter, and that plan is optimized. A rule that tests the value of such a literal must be conservative
-//! while [`are_wanted`] holds, or leave the test to [`require_one_of`], unless the literal's form decides it.
+//! parameter, and that plan is optimized. [`samples`] tells the earlier rules what they must not assume.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -19,6 +18,7 @@ use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use crate::indexed::{Arguments, Expression};
 use crate::prepared::shape::Shape;
+use crate::samples::{self, Samples};
 
 thread_local! {
     static PASS: RefCell<Option<Pass>> = const { RefCell::new(None) };
@@ -61,23 +61,6 @@ impl Parameters {
     }
 }
 
-/// Returns whether the statement is planned for other values than those that it has.
-pub(crate) fn are_wanted() -> bool {
-    PASS.with_borrow(Option::is_some)
-}
-
-/// Returns whether a string literal is one of the allowed values. A sample passes, and each statement that
-/// uses the plan must then have an allowed value in that hole.
-pub(crate) fn require_one_of(literal: &str, allowed: &[String]) -> bool {
-    let is_sample = PASS.with_borrow_mut(|pass| {
-        let Pass { values, parameters, .. } = pass.as_mut()?;
-        let hole = values.as_ref()?.iter().position(|(sample, _)| sample == literal)?;
-        parameters.allowed.push((hole, allowed.to_vec()));
-        Some(())
-    });
-    is_sample.is_some() || allowed.iter().any(|value| value == literal)
-}
-
 /// Plans a statement twice. Returns the second plan, unless its holes cannot be parameters.
 pub(crate) fn plan_with_parameters<T>(
     shape: &Shape<'_>,
@@ -88,20 +71,24 @@ pub(crate) fn plan_with_parameters<T>(
     impl Drop for Ending {
         fn drop(&mut self) {
             PASS.take();
+            samples::replace(None);
         }
     }
     let (own, samples) = (shape.holes.iter().map(|hole| hole.value.clone()), shape.samples()?);
     let (own, _ending): (Vec<_>, _) = (own.collect(), Ending);
     PASS.set(Some(Pass::default()));
+    samples::replace(Some(Samples::default()));
     plan(shape.with_values(&own)?)?;
     let (sql, plans) = (shape.with_values(&samples)?, PASS.take()?.plans);
+    samples::replace(Some(Samples { values: samples.clone(), allowed: Vec::new() }));
     PASS.set(Some(Pass {
         plans,
         values: Some(samples.into_iter().zip(own).collect()),
         ..Pass::default()
     }));
     let planned = plan(sql)?;
-    let Pass { plans, parameters, has_differed, .. } = PASS.take()?;
+    let Pass { plans, mut parameters, has_differed, .. } = PASS.take()?;
+    parameters.allowed = samples::replace(None)?.allowed;
     let is_found = |hole| parameters.literals.iter().any(|(found, _)| *found == hole);
     (plans.is_empty() && !has_differed && (0..shape.holes.len()).all(is_found))
         .then_some((planned, parameters))

@@ -12,6 +12,7 @@ use sqlparser::ast::{Query, Spanned, Visit};
 use sqlparser::tokenizer::Span;
 
 use self::translations::Place;
+pub(crate) use self::translations::unused_translations;
 use self::words::Diagnosis;
 use crate::check::over_limit::OverLimit;
 use crate::context::QueryContext;
@@ -137,6 +138,3 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -30,7 +30,7 @@ pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
 }
 
 /// Returns a plan with checked arithmetic shown as the operators that the user wrote.
-fn written(plan: &LogicalPlan) -> LogicalPlan {
+pub(crate) fn written(plan: &LogicalPlan) -> LogicalPlan {
     let written = plan.clone().rewrite_up(|node| restore_operators(node).map(Transformed::yes));
     written.map_or_else(|_| plan.clone(), |written| written.data)
 }
@@ -232,6 +232,3 @@ fn names(columns: &[usize], schema: &SchemaRef) -> String {
 fn list(items: impl IntoIterator<Item = String>) -> String {
     items.into_iter().collect::<Vec<_>>().join(", ")
 }
-
-#[cfg(test)]
-mod tests;

@@ -5,6 +5,7 @@ mod fallible;
 mod fields;
 mod lineage;
 mod names;
+pub(crate) mod references;
 mod timestamp_digits;
 
 use std::collections::BTreeMap;

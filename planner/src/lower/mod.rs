@@ -4,7 +4,7 @@
 //! stages, and `distribution` verifies the result.
 
 mod dead_letters;
-mod distribution;
+pub(crate) mod distribution;
 mod expr;
 mod flow;
 mod node;

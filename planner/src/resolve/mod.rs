@@ -459,6 +459,3 @@ impl<'a> Resolver<'a> {
         self.errors.push(error.with_better_help(unreadable));
     }
 }
-
-#[cfg(test)]
-mod tests;

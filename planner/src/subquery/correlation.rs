@@ -20,9 +20,9 @@ use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
-use super::references::{has_independent_subqueries, is_dependent};
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
+use crate::inspect::references::{has_independent_subqueries, is_dependent};
 use crate::visit::Rewrite;
 use crate::walk::{has_expression, is_correlated, is_subquery};
 

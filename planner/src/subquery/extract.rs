@@ -23,8 +23,8 @@ use datafusion::logical_expr::{
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 
 use super::outer_join;
-use super::references::free_columns;
 use crate::inspect::internal_name;
+use crate::inspect::references::free_columns;
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
 use crate::walk::{any_expression, is_subquery};

@@ -17,7 +17,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 
 use super::correlation::{Rebuilder, is_rebuilt, is_same, refusal};
-use super::references::{is_dependent, is_lateral};
+use crate::inspect::references::{is_dependent, is_lateral};
 use crate::visit::Rewrite;
 
 /// Rewrites a subquery whose outer references have the names of the keys.

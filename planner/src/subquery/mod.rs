@@ -14,6 +14,5 @@ pub(crate) mod mark_joins;
 pub(crate) mod outer_join;
 pub(crate) mod predicates;
 mod pull_up;
-pub(crate) mod references;
 pub(crate) mod scalar;
 mod unread_rows;

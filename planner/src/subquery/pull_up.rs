@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
 use rainstorm_core::traverse::Traverse as _;
 
 use super::correlation::{count_of, has_grouping_sets};
-use super::references::{
+use crate::inspect::references::{
     free_beyond, free_columns, has_independent_subqueries, is_dependent, is_lateral,
 };
 use crate::walk::is_subquery;

@@ -15,7 +15,7 @@ use rainstorm_catalog::CatalogTable;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::traverse::Traverse as _;
 
-use super::references::{is_dependent, is_lateral};
+use crate::inspect::references::{is_dependent, is_lateral};
 use crate::inspect::{describe, node_can_fail};
 use crate::stream::{Sealed, node_of};
 use crate::walk::{any_expression, any_node, is_subquery, parts_of};

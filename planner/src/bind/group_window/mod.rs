@@ -208,6 +208,3 @@ fn kind(call: &Function) -> Option<&'static str> {
     let name = call.name.to_string().to_uppercase();
     ["TUMBLE", "HOP", "CUMULATE", "SESSION"].into_iter().find(|known| *known == name)
 }
-
-#[cfg(test)]
-mod tests;

@@ -9,8 +9,6 @@
 
 mod cost;
 mod steps;
-#[cfg(test)]
-mod tests;
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -12,7 +12,7 @@ use datafusion::logical_expr::planner::{
 use datafusion::logical_expr::{LogicalPlan, Subquery};
 use sqlparser::ast::TableFactor;
 
-use crate::subquery::references::is_dependent;
+use crate::inspect::references::is_dependent;
 
 /// Plans a subquery without its LATERAL keyword. The columns of the left side are in scope already.
 pub(super) fn plan_subquery(

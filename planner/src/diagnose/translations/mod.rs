@@ -2,6 +2,9 @@
 
 mod computed;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use rainstorm_core::wording::sentence::Rewrite::{self, Made, Words};
 use rainstorm_core::wording::sentence::{filled, holes};
 
@@ -14,9 +17,9 @@ use super::words::Diagnosis;
 use crate::error::SqlErrorCode::{self, Ambiguous, Type, Unsupported};
 
 /// A kind of message.
-pub(super) struct Translation {
+struct Translation {
     /// DataFusion's message, with `{}` for its variable parts.
-    pub(super) theirs: &'static str,
+    theirs: &'static str,
     code: SqlErrorCode,
     ours: Rewrite<Diagnosis>,
     help: &'static str,
@@ -50,7 +53,7 @@ const CAST: &str = "cast one of them to the type of the other";
 const IN_FROM: &str = "compute it in a subquery in FROM";
 
 /// All translations. The first match wins, so specific entries come before general ones.
-pub(super) const TRANSLATIONS: &[Translation] = &[
+const TRANSLATIONS: &[Translation] = &[
     reworded(Type, "nsupported SQL type {}", "there is no type '{0r}'", "", Expression),
     reworded(
         Type,
@@ -384,28 +387,19 @@ pub(super) fn known(message: &str) -> Option<Diagnosis> {
             },
             Made(make) => make(&holes)?,
         };
-        #[cfg(test)]
-        hits::add(index);
-        let _ = index;
+        UNUSED.with_borrow_mut(|unused| unused.remove(&index));
         Some(described)
     })
 }
 
-/// Records which entries a test has matched.
-#[cfg(test)]
-pub(super) mod hits {
-    use std::cell::RefCell;
-    use std::collections::BTreeSet;
+thread_local! {
+    static UNUSED: RefCell<BTreeSet<usize>> = const { RefCell::new(BTreeSet::new()) };
+}
 
-    thread_local! {
-        static HITS: RefCell<BTreeSet<usize>> = const { RefCell::new(BTreeSet::new()) };
-    }
-
-    pub(super) fn add(index: usize) {
-        HITS.with_borrow_mut(|hits| hits.insert(index));
-    }
-
-    pub(in crate::diagnose) fn take() -> BTreeSet<usize> {
-        HITS.take()
-    }
+/// Runs a function, and returns DataFusion's messages that it has not translated. A test checks with it that
+/// DataFusion still words each message like the table.
+pub(crate) fn unused_translations(run: impl FnOnce()) -> Vec<&'static str> {
+    UNUSED.set((0..TRANSLATIONS.len()).collect());
+    run();
+    UNUSED.take().into_iter().map(|index| TRANSLATIONS[index].theirs).collect()
 }

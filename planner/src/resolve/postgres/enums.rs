@@ -137,7 +137,7 @@ impl Resolver<'_> {
         // Unlike a lookup by name, this adds no dependency.
         let definition = self.context.session.layers().find_map(|layer| layer.exact_table(name));
         let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
-        if labels.is_some_and(|labels| !crate::parameters::require_one_of(label, labels)) {
+        if labels.is_some_and(|labels| !crate::samples::require_one_of(label, labels)) {
             let message = format!("invalid input value for enum {name}: '{label:.100}'");
             self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, span, message));
         }

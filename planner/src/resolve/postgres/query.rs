@@ -254,7 +254,7 @@ impl Resolver<'_> {
                 _ => self.convert(value, from, to),
             }
         }
-        let text = string(value).filter(|_| !crate::parameters::are_wanted());
+        let text = string(value).filter(|_| !crate::samples::are_wanted());
         let fits = |length| text.is_some_and(|text| text.chars().count() as u64 <= length);
         if let Some(length) = target.length.filter(|length| self.is_postgres() && !fits(*length)) {
             *value = self.filled("postgres_fit($0, $1)", &[taken(value), number(length)]);
