@@ -1,4 +1,4 @@
-//! A plan that serves all statements of one [shape](crate::prepared::shape).
+//! A plan that serves all statements of one [shape](rainstorm_parser::prepared::shape).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,21 +11,20 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable as _, Filter, LogicalPlan, Operator,
 };
+use rainstorm_binder::walk::has_expression;
 use rainstorm_core::connector::timeline::{Definition, ManagedScan, Reads};
 use rainstorm_core::graph::{BatchQuery, QueryTable};
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::is_row_time;
-
-use crate::indexed::{Arguments, Node, is_shallow};
-use crate::lower::physical;
-use crate::parameters::Parameters;
-use crate::prepared::shape::Shape;
-use crate::settings::Placement;
-use crate::steps::{Step, TimedStep};
-use crate::walk::has_expression;
-use crate::write::{Transient, WritePlan};
+use rainstorm_optimizer::indexed::{Arguments, Node, is_shallow};
+use rainstorm_optimizer::lower::physical;
+use rainstorm_optimizer::parameters::Parameters;
+use rainstorm_optimizer::steps::{Step, TimedStep};
+use rainstorm_optimizer::write::{Transient, WritePlan};
+use rainstorm_parser::prepared::shape::Shape;
+use rainstorm_parser::settings::Placement;
 
 /// A larger plan is not cached, because its parameters are bound on a thread with an ordinary stack.
 const OPERATORS_MAX: usize = 48;

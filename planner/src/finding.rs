@@ -1,6 +1,6 @@
 //! What [`Planner::check`](crate::Planner::check) finds in a script.
 
-use crate::error::{SqlError, SqlErrorCode};
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
 
 /// The kind of a [`Finding`]. All but errors are warnings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

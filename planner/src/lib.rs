@@ -2,19 +2,15 @@
 //!
 //! The planner runs nothing, and a script is planned completely before any of it starts. Its only
 //! I/O is a connector's check of whether a path is a pipe: the caller reads the files whose columns
-//! it must [`infer`]. A query passes through these modules:
+//! it must [`infer`]. A query passes through three crates:
 //!
-//! | Module | Job |
+//! | Crate | Job |
 //! | --- | --- |
-//! | `parse` | parses Flink's dialect of SQL into the statements of `syntax` |
-//! | `resolve` | looks up names in the [`session`] and its [`catalog`] |
-//! | `bind` | builds a logical plan with DataFusion |
-//! | `analyzer` | runs the rules of `coerce`, `normalize`, `subquery` and `check` |
-//! | `rewrite` | optimizes the plan |
-//! | `lower` | builds the [`JobGraph`](rainstorm_core::graph::JobGraph) |
+//! | `rainstorm-parser` | parses a script into statements |
+//! | `rainstorm-binder` | looks up names in the [`session`] and its [`catalog`], and builds a typed logical plan |
+//! | `rainstorm-optimizer` | optimizes the plan, and builds the [`JobGraph`](rainstorm_core::graph::JobGraph) |
 //!
-//! `query` drives these phases and chooses between streaming and batch. `stream` derives the
-//! changelog modes, keys and watermarks that they read, and `diagnose` converts DataFusion's errors.
+//! This crate plans the statements of a script, applies DDL, and stores the catalog.
 //!
 //! The planner finds connectors in the registry of `rainstorm-core`. A program gets the built-in ones
 //! by using `rainstorm-engine`.
@@ -38,84 +34,38 @@
 //! ```
 
 mod access;
-mod analyzer;
-mod bind;
 #[doc(hidden)]
 pub mod cached;
-mod check;
-mod coerce;
 mod compat;
-#[doc(hidden)]
-pub mod context;
 mod define;
-mod diagnose;
-mod differences;
-pub mod error;
-mod execution;
-mod explain;
-mod expression;
 pub mod finding;
-mod hidden_options;
-mod hint;
-#[doc(hidden)]
-pub mod indexed;
-pub mod infer;
-mod inspect;
-mod interval;
-mod lower;
-mod metadata_columns;
-mod mirrored;
-mod normalize;
-mod options;
-mod parameters;
-mod parse;
-pub mod passwords;
 #[doc(hidden)]
 pub mod pg_catalog;
-mod pg_schema;
 mod planner;
 pub mod prepared;
-mod privileges;
-mod python;
-mod query;
-mod rejects;
-mod resolve;
-mod rewrite;
-mod samples;
-pub mod settings;
 mod show;
-#[doc(hidden)]
-pub mod steps;
 mod stored;
-mod stream;
-mod subquery;
-#[doc(hidden)]
-pub mod syntax;
-mod system_tables;
-mod table_options;
 mod temporary;
-#[doc(hidden)]
-pub mod transaction;
-pub mod types;
-#[doc(hidden)]
-pub mod users;
-#[doc(hidden)]
-pub mod verify;
-mod visit;
-mod walk;
-mod warnings;
-#[doc(hidden)]
-pub mod write;
 
 pub use compat::{catalog, script, session, statement, user};
-pub use explain::annotated_graph;
-#[doc(hidden)]
-pub use parse::type_from_text;
 pub use planner::Planner;
 #[doc(hidden)]
 pub use planner::{Followed, table_of_generation};
 #[doc(hidden)]
-pub use privileges::{Accounts, Audience, Needs};
+pub use rainstorm_binder::context;
+#[doc(inline)]
+pub use rainstorm_binder::infer;
+#[doc(hidden)]
+pub use rainstorm_binder::privileges::{Accounts, Audience, Needs};
+pub use rainstorm_optimizer::explain::annotated_graph;
+#[doc(hidden)]
+pub use rainstorm_optimizer::{indexed, steps, verify, write};
+#[doc(hidden)]
+pub use rainstorm_parser::parse::type_from_text;
+#[doc(inline)]
+pub use rainstorm_parser::{error, passwords, settings, types};
+#[doc(hidden)]
+pub use rainstorm_parser::{syntax, transaction, users};
 #[doc(hidden)]
 pub use stored::{
     CatalogFiles, StoredCatalog, dropped_tables, to_definitions, to_document, to_script,

@@ -8,17 +8,16 @@ use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::comparison;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{
     Column, ColumnKind, PUBLIC, Relation, RelationKind, TableDefinition, default_clauses,
     metadata_sql,
 };
 use rainstorm_functions::Registry;
-
-use crate::context::Session;
-use crate::expression::expression_sql;
-use crate::query;
-use crate::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
-use crate::types::type_sql;
+use rainstorm_optimizer::expression::expression_sql;
+use rainstorm_optimizer::query;
+use rainstorm_parser::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
+use rainstorm_parser::types::type_sql;
 
 /// Builds a batch of string columns.
 pub(crate) fn text_rows<const N: usize>(

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::hash::hash_bytes;
-
-use crate::users::USER;
+use rainstorm_parser::users::USER;
 
 /// The first digits of the run in such a directory. The user's hash and the run's own id follow.
 const MARK: &str = "0000";

@@ -1,12 +1,12 @@
 //! Checks the statements about schemas, roles and privileges.
 
 use rainstorm_catalog::{EVERYONE, Namespace};
+use rainstorm_parser::syntax::{CatalogCommand, Granted, Listing, Object};
+use rainstorm_parser::users::Role;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{CURRENT_USER, Checked, Rights, only_admins};
-use crate::syntax::{CatalogCommand, Granted, Listing, Object};
-use crate::users::Role;
 
 impl Rights<'_> {
     pub(super) fn check_catalog_command(self, command: &CatalogCommand) -> Checked {

@@ -2,19 +2,19 @@
 //!
 //! The catalogs are compared, so no kind of statement can change the object of another user.
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::resolve::is_built_in;
 use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation, TableDefinition};
+use rainstorm_parser::error::SqlError;
+use rainstorm_parser::parse::parse_script;
+use rainstorm_parser::syntax::{
+    CatalogCommand, ObjectCommand, Statement, TableCommand, TableOption, ViewCommand,
+};
+use rainstorm_parser::users::{Role, User};
 use sqlparser::tokenizer::Span;
 
 use super::queries::{check_columns, check_tables};
 use super::{Checked, Rights, denied, only_admins};
-use crate::context::Session;
-use crate::error::SqlError;
-use crate::parse::parse_script;
-use crate::resolve::is_built_in;
-use crate::syntax::{
-    CatalogCommand, ObjectCommand, Statement, TableCommand, TableOption, ViewCommand,
-};
-use crate::users::{Role, User};
 
 impl Rights<'_> {
     /// Checks the differences between the session before a statement and the one `after` it.

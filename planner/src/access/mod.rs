@@ -18,15 +18,15 @@ mod statements;
 
 use std::collections::BTreeMap;
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::privileges::{Checked, Holder, Needs, denied};
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::SqlError;
+use rainstorm_parser::users::User;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::changes::record_owners;
 pub(crate) use self::statements::reads_no_rows;
-use crate::context::Session;
-use crate::error::SqlError;
-use crate::privileges::{Checked, Holder, Needs, denied};
-use crate::users::User;
 
 /// The words that name the session's user.
 pub(crate) const CURRENT_USER: [&str; 3] = ["current_user", "session_user", "current_role"];

@@ -9,11 +9,11 @@ use rainstorm_core::permissions::Permissions;
 use rainstorm_core::results::CURRENT_ROWS;
 use rainstorm_core::secret::has_reference;
 use rainstorm_core::storage::s3::Service;
+use rainstorm_parser::settings::{LATE_ROWS_TABLE, Settings};
+use rainstorm_parser::syntax::TableOption;
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, only_admins};
-use crate::settings::{LATE_ROWS_TABLE, Settings};
-use crate::syntax::TableOption;
 
 /// The option that holds a table's data, in which no reference is resolved.
 const ROWS: &str = "rows";

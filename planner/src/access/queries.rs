@@ -5,7 +5,12 @@
 
 use std::ops::ControlFlow;
 
+use rainstorm_binder::system_tables::system_tables;
 use rainstorm_catalog::Relation;
+use rainstorm_parser::error::SqlError;
+use rainstorm_parser::hint;
+use rainstorm_parser::syntax::{ColumnClause, ColumnClauseKind};
+use rainstorm_parser::visit::visit;
 use sqlparser::ast::{
     Expr, Ident, ObjectName, ObjectNamePart, Statement, TableFactor, Visit, Visitor,
 };
@@ -13,11 +18,6 @@ use sqlparser::tokenizer::Span;
 
 use super::options::check_hint;
 use super::{Checked, only_admins};
-use crate::error::SqlError;
-use crate::hint;
-use crate::syntax::{ColumnClause, ColumnClauseKind};
-use crate::system_tables::system_tables;
-use crate::visit::visit;
 
 /// The tables about the cluster that everyone may read. The others show files and logs.
 const PUBLIC_TABLES: [&str; 9] = [

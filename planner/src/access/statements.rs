@@ -2,6 +2,17 @@
 //! does not compile until it is classified here.
 
 use rainstorm_catalog::{Namespace, Privilege};
+use rainstorm_parser::error::{SqlError, unplanned};
+use rainstorm_parser::pg_schema::parse_name;
+use rainstorm_parser::settings::Settings;
+use rainstorm_parser::syntax::{Action, ColumnAction, ObjectCommand, PipelineName};
+use rainstorm_parser::syntax::{
+    Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
+    PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName,
+    TableOption, Verb, ViewCommand, Write,
+};
+use rainstorm_parser::transaction::{LockMode, TransactionCommand};
+use rainstorm_parser::users::{Role, UserCommand};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
@@ -9,18 +20,7 @@ use super::changes::stored;
 use super::options::{check_hint, check_option, check_options, check_settings};
 use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, only_admins};
-use crate::error::SqlError;
-use crate::pg_schema::parse_name;
-use crate::settings::Settings;
-use crate::syntax::{Action, ColumnAction, ObjectCommand, PipelineName};
-use crate::syntax::{
-    Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
-    PipelineCommand, Replacement, Show, SourceCommand, Statement, TableCommand, TableName,
-    TableOption, Verb, ViewCommand, Write,
-};
 use crate::temporary;
-use crate::transaction::{LockMode, TransactionCommand};
-use crate::users::{Role, UserCommand};
 
 impl Rights<'_> {
     /// Checks a statement, and the state of the session that it would use.
@@ -248,6 +248,7 @@ impl Rights<'_> {
                 MaintenanceClause::Compact | MaintenanceClause::Repair => {
                     self.check_owns(&table.name)
                 }
+                _ => Err(unplanned()),
             },
             TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
             TableCommand::Write(write) => self.check_write(write),
@@ -264,6 +265,7 @@ impl Rights<'_> {
                 _ => Ok(()),
             },
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
+            _ => Err(unplanned()),
         }
     }
 
@@ -281,6 +283,7 @@ impl Rights<'_> {
             ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))
             | ViewCommand::Show
             | ViewCommand::Flush => Ok(()),
+            _ => Err(unplanned()),
         }
     }
 
@@ -377,6 +380,7 @@ impl Rights<'_> {
                 check_options(options).and_then(|()| self.check_options_of(table, &["path"]))
             }
             Alteration::Reset(_) => self.check_options_of(table, &["path"]),
+            _ => Err(unplanned()),
         }
     }
 

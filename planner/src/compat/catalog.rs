@@ -161,7 +161,7 @@ impl Catalog {
         self.typed.changes_since(&before.typed).into_iter().filter_map(released).collect()
     }
 
-    /// Returns the [identity](crate::users::User::identity) of the owner of the object that has
+    /// Returns the [identity](rainstorm_parser::users::User::identity) of the owner of the object that has
     /// exactly this name, or `None` if it belongs to the admins.
     #[must_use]
     pub fn owner(&self, namespace: Namespace, name: &str) -> Option<&str> {

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, SchemaRef};
+use rainstorm_binder::hidden_options;
 use rainstorm_catalog::{self as typed, Column, ColumnKind, ObjectKind, ViewDefinition};
 use rainstorm_core::Opaque;
 use rainstorm_core::connector::{TableOptions, dialect_of};
 use rainstorm_core::semantics::Dialect;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Expr, Value};
-
-use crate::hidden_options;
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]

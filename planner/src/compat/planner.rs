@@ -6,14 +6,16 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
+use rainstorm_binder::context;
+use rainstorm_optimizer::steps;
+use rainstorm_parser::error::SqlErrors;
 
 use super::catalog::Catalog;
 use super::script::{Script, Step, TimedStep};
 use super::session::Session;
-use crate::error::SqlErrors;
 use crate::finding::Finding;
 use crate::planner::Planner;
-use crate::{context, steps, stored};
+use crate::stored;
 
 impl Planner {
     /// Plans a whole script, and applies its definitions and settings to the session.
@@ -32,7 +34,7 @@ impl Planner {
     /// statement may take, and the caller sets `cancelled` if that passes before the next call.
     ///
     /// # Errors
-    /// As [`plan`](Self::plan), or one with the code [`Cancelled`](crate::error::SqlErrorCode::Cancelled).
+    /// As [`plan`](Self::plan), or one with the code [`Cancelled`](rainstorm_parser::error::SqlErrorCode::Cancelled).
     pub fn plan_cancellable(
         &self,
         session: &mut Session,

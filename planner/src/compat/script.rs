@@ -10,13 +10,15 @@ use rainstorm_core::connector::files::ExportSpec;
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::graph::{BatchQuery, SinkSpec};
 use rainstorm_core::semantics::Semantics;
+use rainstorm_optimizer::steps::{self, PipelineStep};
+#[doc(inline)]
+pub use rainstorm_optimizer::steps::{
+    JobPlan, QueryOutput, RUN_ID, Script, SortColumn, ViewAction, ViewStep,
+};
 
 use super::catalog::{Catalog, Relation, TableDefinition};
 use super::statement::SecretCommand;
 use super::user::UserCommand;
-use crate::steps::{self, PipelineStep};
-#[doc(inline)]
-pub use crate::steps::{JobPlan, QueryOutput, RUN_ID, Script, SortColumn, ViewAction, ViewStep};
 
 const ONLY_ON_LEADER: &str =
     "only the leader of a cluster can run this statement, so the script has no step for it";

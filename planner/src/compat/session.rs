@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, LazyLock};
 
+use rainstorm_binder::context;
+use rainstorm_binder::system_tables::system_tables;
 use rainstorm_functions::Registry;
+use rainstorm_parser::settings::Settings;
 
 use super::catalog::{Catalog, FunctionDefinition, Relation, TableDefinition, ViewDefinition};
-use crate::context;
-use crate::settings::Settings;
-use crate::system_tables::system_tables;
 
 static SYSTEM_TABLES: LazyLock<Catalog> = LazyLock::new(|| system_tables().clone().into());
 

@@ -1,16 +1,16 @@
 //! The syntax trees of statements, as release 0.2.0 declared them. No function returns them.
 
 use arrow::datatypes::DataType;
-use sqlparser::ast::{Expr, Ident, Query};
-use sqlparser::tokenizer::Span;
-
-use super::user::UserCommand;
 #[doc(inline)]
-pub use crate::syntax::{
+pub use rainstorm_parser::syntax::{
     Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable, CreateView, Drop, Insert,
     MaintenanceClause, Metadata, NameFilter, ObjectKind, SecretCommand, SecretValue, Show,
     TableCommand, TableName, TableOption, ViewAlteration, ViewCommand,
 };
+use sqlparser::ast::{Expr, Ident, Query};
+use sqlparser::tokenizer::Span;
+
+use super::user::UserCommand;
 
 /// A parsed statement. Its names are spelled as in the script.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::users as own;
+use rainstorm_parser::users as own;
 #[doc(inline)]
-pub use crate::users::{Password, ROLE, STAGED_FILE, USER, name_of};
+pub use rainstorm_parser::users::{Password, ROLE, STAGED_FILE, USER, name_of};
 
 /// What a user may do. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

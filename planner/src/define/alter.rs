@@ -4,17 +4,19 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{Column, ColumnKind, Relation, TableDefinition};
 use rainstorm_core::connector::{Connector, DIALECT};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unplanned, unsupported};
+use rainstorm_parser::syntax::{
+    Alteration, ColumnClause, ColumnClauseKind, CreateTable, TableOption,
+};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::log::check_reads_log;
 use super::{Definer, layer};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::syntax::{Alteration, ColumnClause, ColumnClauseKind, CreateTable, TableOption};
 
 /// The formats that find columns by their names.
 const BY_NAME: [&str; 4] = ["parquet", "json", "avro-confluent", "protobuf"];
@@ -117,6 +119,7 @@ impl Definer<'_> {
                 names.iter().try_for_each(|it| drop_column(&mut base, it))?;
             }
             Alteration::Rename(_) | Alteration::Actions(_) => {}
+            _ => return Err(unplanned().into()),
         }
         let mut own = self.session_for(session, table);
         own.temporary.put_relation(Relation::Table(Arc::new(base)));
@@ -228,7 +231,7 @@ fn check_changeable(table: &TableDefinition, key: &str, span: Span) -> Result<()
     if !is_stored
         && !["connector", DIALECT].contains(&key)
         && !option.is_constraint()
-        && !crate::hidden_options::is_hidden(key)
+        && !rainstorm_binder::hidden_options::is_hidden(key)
     {
         return Ok(());
     }

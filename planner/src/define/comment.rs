@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::Relation;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{is_own, layer};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, unsupported};
 
 /// Sets or removes the comment of a relation of the session, or of one of its columns.
 pub(crate) fn set_comment(

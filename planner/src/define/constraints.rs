@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use arrow::datatypes::Schema;
+use rainstorm_binder::context::QueryContext;
+use rainstorm_binder::resolve::{parse_constraint, resolve_check, resolve_default};
 use rainstorm_catalog::TableDefinition;
+use rainstorm_optimizer::expression::{expression_sql, expression_type};
+use rainstorm_optimizer::query::{bind_check, check_default, is_writable};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::{CreateTable, TableOption};
+use rainstorm_parser::visit::visit_expressions;
 use sqlparser::ast::Expr;
 
 use super::indexes::new_index;
 use super::{Definer, declarations};
-use crate::context::QueryContext;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::expression::{expression_sql, expression_type};
-use crate::query::{bind_check, check_default, is_writable};
-use crate::resolve::{parse_constraint, resolve_check, resolve_default};
-use crate::syntax::{CreateTable, TableOption};
-use crate::visit::visit_expressions;
 
 const NO_CONNECTOR: &str = "only a table without a connector and a path";
 

@@ -1,23 +1,23 @@
 //! Records the types, sequences and foreign keys that a statement declares for a table.
 
 use arrow::datatypes::Schema;
+use rainstorm_binder::context::QueryContext;
+use rainstorm_binder::context::{SearchPath, Session};
+use rainstorm_binder::resolve;
 use rainstorm_catalog::{
     ColumnDeclaration, ForeignKey, ReferentialAction, Relation, TableDefinition, short_name,
 };
+use rainstorm_optimizer::query::is_writable;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
+use rainstorm_parser::pg_schema::parse_name;
+use rainstorm_parser::pg_schema::types::Type;
+use rainstorm_parser::syntax::CreateTable;
+use rainstorm_parser::syntax::{ForeignKeyClause, TableOption};
 use sqlparser::ast::Ident;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::sequences;
-use crate::context::QueryContext;
-use crate::context::{SearchPath, Session};
-use crate::error::{SqlError, SqlErrorCode, unsupported};
-use crate::pg_schema::parse_name;
-use crate::pg_schema::types::Type;
-use crate::query::is_writable;
-use crate::resolve;
-use crate::syntax::CreateTable;
-use crate::syntax::{ForeignKeyClause, TableOption};
 
 /// Records the types of columns as they were written.
 pub(super) fn set_types(
@@ -184,7 +184,10 @@ fn foreign_key(
     let full = SearchPath::of(session, session.client.user_schema()).full_name(&clause.table);
     let is_seen = |other: &&std::sync::Arc<TableDefinition>| {
         !other.is_unlisted()
-            && crate::privileges::is_visible(rainstorm_catalog::Namespace::Relation, &other.name)
+            && rainstorm_binder::privileges::is_visible(
+                rainstorm_catalog::Namespace::Relation,
+                &other.name,
+            )
     };
     let other = if full.eq_ignore_ascii_case(&table.name) {
         Some(table)

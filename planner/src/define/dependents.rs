@@ -4,22 +4,23 @@ use std::sync::Arc;
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use rainstorm_binder::bind::bind_view;
+use rainstorm_binder::context::Session;
+use rainstorm_binder::privileges;
+use rainstorm_binder::walk::parts_of;
 use rainstorm_catalog::{
     Catalog, Change, Column, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
     ViewDefinition, possible_dependents,
 };
 use rainstorm_core::connector::{Connector, connectors};
 use rainstorm_core::traverse::TraversePlan as _;
+use rainstorm_optimizer::query;
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
+use rainstorm_parser::syntax::{Drop, ObjectKind};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use crate::bind::bind_view;
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode};
-use crate::syntax::{Drop, ObjectKind};
-use crate::walk::parts_of;
-use crate::{privileges, query};
 
 /// An object that a view may use, by its exact name.
 #[derive(Debug, Clone, Copy)]

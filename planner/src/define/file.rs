@@ -1,16 +1,16 @@
 //! Describes the file that COPY writes as a table.
 
 use arrow::datatypes::Schema;
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::format::Compression;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::syntax::{CreateMode, CreateTable, TableOption};
 use sqlparser::ast::Ident;
 
 use super::Definer;
 use super::from_query::column_for;
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::syntax::{CreateMode, CreateTable, TableOption};
 
 /// The options of COPY, with the table options that they stand for.
 const OPTIONS: [(&str, &str); 10] = [

@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
 use rainstorm_core::postgres::label::{Label, LabelledType};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
+use rainstorm_parser::parse::{INTERVAL, type_from_text};
+use rainstorm_parser::syntax::{
+    ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
+};
+use rainstorm_parser::types::type_sql;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::log::log_of;
 use super::{Definer, layer};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
-use crate::parse::{INTERVAL, type_from_text};
-use crate::syntax::{
-    ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
-};
-use crate::types::type_sql;
 
 /// The directory of the tables that were created without a path.
 const DEFAULT_DIRECTORY: &str = "sdfs:///tables";

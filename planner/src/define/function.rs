@@ -2,16 +2,15 @@
 
 use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_binder::context::QueryContext;
+use rainstorm_binder::resolve::resolve_returned;
 use rainstorm_catalog::FunctionDefinition;
 use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_optimizer::expression::expression_type;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::syntax::CreateFunction;
+use rainstorm_parser::types::type_sql;
 use sqlparser::ast::{Expr, Spanned};
-
-use crate::context::QueryContext;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::expression::expression_type;
-use crate::resolve::resolve_returned;
-use crate::syntax::CreateFunction;
-use crate::types::type_sql;
 
 /// Returns whether CREATE FUNCTION refuses a name. Only the built-in functions of 0.1.0 are
 /// reserved, so that no later one breaks a script: the script's function takes precedence.

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Catalog, Index, Relation, TableDefinition, Uniqueness, short_name};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, suggest, unsupported};
+use rainstorm_parser::parse::INTERVAL;
+use rainstorm_parser::syntax::IndexClause;
 use sqlparser::ast::Ident;
-
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, suggest, unsupported};
-use crate::parse::INTERVAL;
-use crate::syntax::IndexClause;
 
 /// Returns a new index of a table, which need not be in the session.
 ///

@@ -1,14 +1,16 @@
 //! Copies the parts of a table that CREATE TABLE … LIKE includes.
 
+use rainstorm_binder::context::QueryContext;
 use rainstorm_catalog::syntax::pin::{Pin, needs_no_pin};
 use rainstorm_catalog::{Attributes, Column, ColumnKind, TableDefinition, TableKind};
 use rainstorm_core::connector::DIALECT;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::syntax::{
+    ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy,
+};
 use sqlparser::ast::Ident;
 
 use super::indexes::default_name;
-use crate::context::QueryContext;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
 use rainstorm_catalog::{Index, Uniqueness};
 
 /// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.

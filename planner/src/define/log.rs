@@ -3,9 +3,8 @@
 use arrow::datatypes::DataType;
 use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::connector::Connector;
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use sqlparser::tokenizer::Span;
-
-use crate::error::{SqlError, SqlErrorCode};
 
 /// Returns the path of a table's log, if its connector keeps one.
 pub(crate) fn log_of(table: &TableDefinition) -> Option<&str> {

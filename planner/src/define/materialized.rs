@@ -7,27 +7,28 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_base::ids::unique_id;
+use rainstorm_binder::bind::{RowOrder, bind_query};
+use rainstorm_binder::context::Session;
+use rainstorm_binder::inspect::describe;
+use rainstorm_binder::resolve::{resolve_query, resolve_result};
+use rainstorm_binder::{infer, mirrored, privileges};
 use rainstorm_catalog::{Catalog, Materialization, MaterializedView, ROW_ID, Relation};
 use rainstorm_core::connector::SINK_PARALLELISM;
 use rainstorm_core::connector::files::ALLOW_EMPTY;
 use rainstorm_core::connector::upstream::ColumnDetails;
 use rainstorm_core::graph::{ChangelogMode, ScanRequest};
 use rainstorm_functions::holds_floats;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
+use rainstorm_parser::parse::parse_script_in;
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{CreateMode, CreateTable, CreateView, Statement};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
-use crate::bind::{RowOrder, bind_query};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
-use crate::inspect::describe;
-use crate::parse::parse_script_in;
-use crate::resolve::{resolve_query, resolve_result};
-use crate::settings::{Settings, TimelineUse};
-use crate::steps::Step;
-use crate::syntax::{CreateMode, CreateTable, CreateView, Statement};
-use crate::{infer, mirrored, privileges, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
 /// How many hexadecimal digits tell a view from others of its name.
@@ -96,7 +97,8 @@ impl Definer<'_> {
         table.attributes.details =
             details.filter(|(_, own)| *own != ColumnDetails::default()).collect();
         let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
-        for (name, of) in names.iter().zip(crate::resolve::query_types(context, &query)) {
+        for (name, of) in names.iter().zip(rainstorm_binder::resolve::query_types(context, &query))
+        {
             table.declare(name, |declared| declared.enum_type = of.enum_type);
         }
         let has_key = !matches!(key, Key::None);

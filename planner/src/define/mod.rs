@@ -19,11 +19,19 @@ mod table;
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::resolve::{is_built_in, resolve_query};
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::secret::{MASK, SecretKeys};
 use rainstorm_functions::Registry;
+use rainstorm_optimizer::query;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::syntax::{
+    CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind,
+};
 use sqlparser::ast::{Ident, Query};
 
 pub(crate) use self::comment::set_comment;
@@ -34,12 +42,6 @@ use self::function::is_reserved;
 pub(crate) use self::log::log_of;
 pub(crate) use self::migration::{Migration, Origin};
 pub(crate) use self::rename::Renaming;
-use crate::context::{QueryContext, Session};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::passwords::Passwords;
-use crate::query;
-use crate::resolve::{is_built_in, resolve_query};
-use crate::syntax::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
 
 /// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {
@@ -79,7 +81,7 @@ impl Definer<'_> {
         }
         let options: Vec<_> =
             create.options.iter().filter(|it| it.key == DIALECT).cloned().collect();
-        let own = self.session_of(session, crate::parse::pin::pin_of_options(&options)?);
+        let own = self.session_of(session, rainstorm_parser::parse::pin::pin_of_options(&options)?);
         let mut table = self.define_table(self.context(&own), create)?;
         let earlier = [Some(&create.name), create.like.as_ref()].into_iter().flatten();
         for earlier in earlier.filter(|_| self.checked).filter_map(|it| session.table(&it.value)) {
@@ -101,7 +103,7 @@ impl Definer<'_> {
             return Ok(message);
         }
         let base = self.checked.then_some(self.base_directory);
-        let create = &crate::infer::with_absolute_paths(session, create, base);
+        let create = &rainstorm_binder::infer::with_absolute_paths(session, create, base);
         let own = self.session_of(session, Pin::of_query(&create.query).unwrap_or_default());
         let mut query = Query { settings: None, ..(*create.query).clone() };
         if self.checked {

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{
     Catalog, Mention, Namespace, Relation, RelationKind, TABLE_OPTIONS, TableDefinition,
     ViewDefinition, full_name,
 };
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::parse::names::{Place, renamed_text};
+use rainstorm_parser::parse::parse_script_in;
+use rainstorm_parser::syntax::{CreateMode, Statement};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::{Definer, layer, relation_exists};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::parse::names::{Place, renamed_text};
-use crate::parse::parse_script_in;
-use crate::syntax::{CreateMode, Statement};
 
 /// The change of one name.
 pub(crate) struct Renaming {
@@ -73,7 +73,9 @@ impl Renaming {
                 let rewrite = |sql: &str| {
                     self.text(
                         sql,
-                        crate::settings::Settings::is_postgres_view(&view.record.settings),
+                        rainstorm_parser::settings::Settings::is_postgres_view(
+                            &view.record.settings,
+                        ),
                         false,
                     )
                 };
@@ -91,7 +93,7 @@ impl Renaming {
                 target.clone_from(&self.to);
             }
         }
-        if is_renamed && crate::query::is_writable(&table) {
+        if is_renamed && rainstorm_optimizer::query::is_writable(&table) {
             table.pin_defaults();
         }
         self.apply_to_declarations(&mut table);
@@ -111,8 +113,10 @@ impl Renaming {
         names
             .filter(|name| self.is_meant(name, is_temporary))
             .for_each(|name| name.clone_from(&self.to));
-        let old = crate::resolve::sequence_name(&self.before.catalog, &self.from);
-        let new = [&self.schema, &self.short].map(|name| crate::pg_schema::quote(name)).join(".");
+        let old = rainstorm_binder::resolve::sequence_name(&self.before.catalog, &self.from);
+        let new = [&self.schema, &self.short]
+            .map(|name| rainstorm_parser::pg_schema::quote(name))
+            .join(".");
         let [old, new] =
             [old, new].map(|name| format!("nextval({})", rainstorm_catalog::text_sql(&name)));
         table.constraints.defaults.values_mut().for_each(|sql| *sql = sql.replace(&old, &new));

@@ -5,10 +5,9 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_catalog::{
     Column, Sequence, SequenceOptions, TableDefinition, TableKind, undeclared,
 };
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
+use rainstorm_parser::syntax::{Given, SequenceClauses};
 use sqlparser::tokenizer::Span;
-
-use crate::error::{SqlError, SqlErrorCode};
-use crate::syntax::{Given, SequenceClauses};
 
 /// Returns a name for the file of a sequence that has had no value yet.
 pub(crate) fn new_file() -> String {

@@ -1,23 +1,25 @@
 //! Validates CREATE TABLE and builds its definition.
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use rainstorm_binder::context::QueryContext;
+use rainstorm_binder::resolve::resolve_expression;
+use rainstorm_binder::table_options::{absolute_url, check_options, is_path};
+use rainstorm_binder::{hidden_options, infer};
 use rainstorm_catalog::{CATALOG_NAME, CATALOG_TABLE, Column, ColumnKind, TableDefinition};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::semantics::Dialect;
+use rainstorm_optimizer::expression::expression_type;
+use rainstorm_optimizer::query::is_writable;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::parse::INTERVAL;
+use rainstorm_parser::syntax::{
+    ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy,
+};
+use rainstorm_parser::types::type_sql;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
 use super::like::{forget_options, overwrites, template};
-use crate::context::QueryContext;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::expression::expression_type;
-use crate::parse::INTERVAL;
-use crate::query::is_writable;
-use crate::resolve::resolve_expression;
-use crate::syntax::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
-use crate::table_options::{absolute_url, check_options, is_path};
-use crate::types::type_sql;
-use crate::{hidden_options, infer};
 
 impl Definer<'_> {
     pub(crate) fn define_table(

@@ -1,14 +1,15 @@
 //! The columns of tables and views, with the types and the defaults that PostgreSQL would show.
 
+use rainstorm_binder::context::QueryContext;
+use rainstorm_binder::resolve;
 use rainstorm_catalog::{Column, Identity, Relation, TableDefinition, ViewDefinition, text_sql};
+use rainstorm_optimizer::query;
+use rainstorm_parser::pg_schema::tables::entry_of;
+use rainstorm_parser::pg_schema::types::Type;
 use sqlparser::tokenizer::Span;
 
 use super::objects::{NamedSequence, Object, Objects};
 use super::spelling;
-use crate::context::QueryContext;
-use crate::pg_schema::tables::entry_of;
-use crate::pg_schema::types::Type;
-use crate::{query, resolve};
 
 /// A column of a table or a view.
 pub(super) struct Attribute<'a> {
@@ -75,7 +76,7 @@ impl Objects {
         view: &ViewDefinition,
         context: QueryContext<'_>,
     ) -> Vec<Attribute<'a>> {
-        let _owner = crate::privileges::unrestricted();
+        let _owner = rainstorm_binder::privileges::unrestricted();
         let Ok(schema) = query::view_schema(context, view, Span::empty()) else {
             return Vec::new();
         };

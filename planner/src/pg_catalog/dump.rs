@@ -1,11 +1,11 @@
 //! What `pg_dump` needs: the queries of views as it expects them, and warnings about what it leaves out.
 
 use rainstorm_catalog::{Relation, TableDefinition};
+use rainstorm_optimizer::query::{is_writable, query_of};
 
 use super::objects::{Class, Object};
 use super::snapshot::Snapshot;
 use super::spelling;
-use crate::query::{is_writable, query_of};
 
 /// A table that the program queries once, to which the warnings are attached.
 pub(super) const QUERIED_ONCE: &str = "pg_default_acl";

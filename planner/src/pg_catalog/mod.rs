@@ -22,11 +22,12 @@ mod snapshot;
 mod spelling;
 mod value;
 
-pub(crate) use self::snapshot::Snapshot;
-pub use self::snapshot::{CONNECTED_AS, POSTGRES_PORT};
-pub use crate::context::client::Client;
-pub use crate::pg_schema::host::{
+pub use rainstorm_binder::context::client::Client;
+pub use rainstorm_parser::pg_schema::host::{
     Activity, AdvisoryLock, Host, HostResult, Interrupted, ListedStatement, SequenceFile,
     StatementTotals,
 };
-use crate::pg_schema::{INFORMATION_SCHEMA, PG_CATALOG, parse_name};
+use rainstorm_parser::pg_schema::{INFORMATION_SCHEMA, PG_CATALOG, parse_name};
+
+pub(crate) use self::snapshot::Snapshot;
+pub use self::snapshot::{CONNECTED_AS, POSTGRES_PORT};

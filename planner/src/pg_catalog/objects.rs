@@ -6,15 +6,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use rainstorm_binder::system_tables::system_tables;
 use rainstorm_catalog::{
     Catalog, DATABASE, ForeignKey, Namespace, PUBLIC, Relation, Sequence, TableDefinition,
     Uniqueness,
 };
+use rainstorm_parser::pg_schema::names::{hashed_oid, parse_name, quote};
+use rainstorm_parser::pg_schema::tables::{INFORMATION_SCHEMA, PG_CATALOG, TABLES};
 
 use super::snapshot::{ADMINS, Snapshot};
-use crate::pg_schema::names::{hashed_oid, parse_name, quote};
-use crate::pg_schema::tables::{INFORMATION_SCHEMA, PG_CATALOG, TABLES};
-use crate::system_tables::system_tables;
 
 const FIXED_SCHEMAS: [(i64, &str); 4] =
     [(11, PG_CATALOG), (2200, PUBLIC), (13_000, INFORMATION_SCHEMA), (13_001, DATABASE)];

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use rainstorm_catalog::{EVERYONE, Namespace, Privilege};
+use rainstorm_parser::pg_schema::names::{hashed_oid, quote};
+use rainstorm_parser::users::Role;
 
 use super::snapshot::{ADMINS, Snapshot};
 use super::value::Value;
-use crate::pg_schema::names::{hashed_oid, quote};
-use crate::users::Role;
 
 /// The privileges with their letters, in PostgreSQL's order.
 pub(super) const LETTERS: [(Privilege, char); 7] = [

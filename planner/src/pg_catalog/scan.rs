@@ -7,15 +7,15 @@ use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::datasource::{MemTable, provider_as_source};
 use datafusion::logical_expr::{LogicalPlan, TableScan};
+use rainstorm_binder::context::QueryContext;
 use rainstorm_catalog::{CatalogTable, TableDefinition};
+use rainstorm_parser::error::fail;
+use rainstorm_parser::pg_schema::tables::{entry_of, is_virtual};
 
 use super::demand::{self, Bounds};
 use super::rows::{self, Request, Row};
 use super::snapshot::Snapshot;
 use super::value::Value;
-use crate::context::QueryContext;
-use crate::error::fail;
-use crate::pg_schema::tables::{entry_of, is_virtual};
 
 /// The ids of at most this many rows limit the other side of a join.
 const FEW_ROWS: usize = 64;

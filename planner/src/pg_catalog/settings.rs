@@ -6,10 +6,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use rainstorm_parser::prepared::parse_boolean;
+use rainstorm_parser::settings::{ROLE_SETTING, SEARCH_PATH};
+use rainstorm_parser::transaction::{SETTING, Transaction};
+
 use self::Effect::{Alias, Fixed, Lenient, Stored};
-use crate::prepared::parse_boolean;
-use crate::settings::{ROLE_SETTING, SEARCH_PATH};
-use crate::transaction::{SETTING, Transaction};
 
 /// What precedes the name of a stored setting in the variables of a script.
 pub const VARIABLE_PREFIX: &str = "setting ";

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::logical_expr::{LogicalPlan, ScalarUDF};
+use rainstorm_binder::context::client::{Client, Introspection};
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::privileges::{Accounts, Holder};
 use rainstorm_catalog::{Namespace, PUBLIC};
+use rainstorm_parser::error::{SqlError, unsupported};
+use rainstorm_parser::pg_schema::host::Host;
+use rainstorm_parser::users::{Role, SUBMITTER, User, name_of};
 use sqlparser::ast::{Expr, Value};
 use sqlparser::tokenizer::Span;
 
 use super::objects::Objects;
 use super::privileges::Login;
 use super::settings;
-use crate::context::client::{Client, Introspection};
-use crate::context::{QueryContext, Session};
-use crate::error::{SqlError, unsupported};
-use crate::pg_schema::host::Host;
-use crate::privileges::{Accounts, Holder};
-use crate::users::{Role, SUBMITTER, User, name_of};
 
 /// The variable that is set in the scripts of a PostgreSQL connection.
 pub const POSTGRES_PORT: &str = "client of the PostgreSQL port";
@@ -73,7 +73,8 @@ impl Snapshot {
         variables: &BTreeMap<String, String>,
         host: Option<Arc<dyn Host>>,
     ) -> Self {
-        let names = [crate::users::USER, SUBMITTER, CONNECTED_AS].map(|name| variables.get(name));
+        let names = [rainstorm_parser::users::USER, SUBMITTER, CONNECTED_AS]
+            .map(|name| variables.get(name));
         let session_user =
             names.into_iter().flatten().next().map_or(ADMINS, |login| name_of(login));
         let (identity, role) = user.map_or(("", Role::Admin), |user| (&user.identity, user.role));

@@ -4,14 +4,14 @@ use std::sync::LazyLock;
 
 use rainstorm_catalog::syntax::visit::change_expressions;
 use rainstorm_catalog::{IndexOrder, Uniqueness, text_sql};
+use rainstorm_parser::pg_schema::names::{quote, quote_all};
+use rainstorm_parser::pg_schema::types::Type;
 use regex::{Captures, Regex};
 use sqlparser::ast::{Expr, FunctionArguments, Ident, SelectItem, Statement, UnaryOperator, Value};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::Parser;
 
 use super::objects::{Constraint, ConstraintKind, Index, Object, Objects};
-use crate::pg_schema::names::{quote, quote_all};
-use crate::pg_schema::types::Type;
 
 /// A string literal or a quoted name.
 const QUOTED: &str = r#"(?:'[^']*')+|(?:"[^"]*")+"#;
@@ -167,7 +167,9 @@ fn string_literal(text: &str, type_name: &str) -> String {
         {
             text.to_owned()
         }
-        "boolean" if let Some(value) = crate::prepared::parse_boolean(text) => value.to_string(),
+        "boolean" if let Some(value) = rainstorm_parser::prepared::parse_boolean(text) => {
+            value.to_string()
+        }
         "character" => format!("{}::bpchar", text_sql(text)),
         _ => format!("{}::{type_name}", text_sql(text)),
     }

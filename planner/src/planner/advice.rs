@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
+use rainstorm_binder::bind::{corrected_call, name_of, second_literal};
 use rainstorm_core::semantics::Semantics;
-use sqlparser::ast::{Expr, Function, Select, SelectItem, Value, Visit, Visitor};
-
-use crate::bind::{corrected_call, name_of, second_literal};
-use crate::settings::Settings;
-use crate::syntax::{
+use rainstorm_parser::settings::Settings;
+use rainstorm_parser::syntax::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
 };
-use crate::visit::visit;
+use rainstorm_parser::visit::visit;
+use sqlparser::ast::{Expr, Function, Select, SelectItem, Value, Visit, Visitor};
 
 const BARE_DECIMAL: &str = "NUMERIC or DECIMAL without a precision and a scale is DECIMAL(10, 0), \
     which rounds 19.99 to 20; write the digits to keep, as in NUMERIC(18, 2)";
@@ -20,7 +19,7 @@ const SERIES: &str = "GENERATE_SERIES in a SELECT list returns one array, not a 
     element; write UNNEST(GENERATE_SERIES(…)) for rows, or cast it to an ARRAY type for the array";
 
 /// Returns the warnings about a statement, each once. Only its tokens show whether it
-/// [has a bare DECIMAL](crate::parse::has_bare_decimal).
+/// [has a bare DECIMAL](rainstorm_parser::parse::has_bare_decimal).
 pub(super) fn warnings(
     parsed: &ParsedStatement,
     has_bare_decimal: bool,

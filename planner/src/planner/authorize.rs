@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_binder::context::{SearchPath, Session};
+use rainstorm_binder::privileges::{self, Holder};
 use rainstorm_catalog::Namespace;
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
+use rainstorm_parser::settings::{ROLE_SETTING, Settings};
+use rainstorm_parser::syntax::{ParsedStatement, Statement};
+use rainstorm_parser::users::STAGED_FILE;
+use rainstorm_parser::users::{Role, SUBMITTER, User};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::prepared::is_named;
 use super::writes::is_write;
 use crate::access::{self, Rights, record_owners};
-use crate::context::{SearchPath, Session};
-use crate::error::SqlErrors;
-use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::pg_catalog::{CONNECTED_AS, Client, Snapshot};
-use crate::privileges::{self, Holder};
-use crate::settings::{ROLE_SETTING, Settings};
-use crate::steps::Step;
-use crate::syntax::{ParsedStatement, Statement};
-use crate::users::STAGED_FILE;
-use crate::users::{Role, SUBMITTER, User};
 
 impl ScriptPlanner<'_> {
     /// Takes the user from the variables of the script.

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
+use rainstorm_optimizer::parameters::{Parameters, plan_with_parameters};
+use rainstorm_optimizer::steps::Script;
+use rainstorm_parser::prepared::shape::Shape;
+
 use super::Planner;
 use crate::cached::CachedPlan;
-use crate::context::Session;
-use crate::parameters::{Parameters, plan_with_parameters};
-use crate::prepared::shape::Shape;
-use crate::steps::Script;
 
 impl Planner {
     /// Plans the statement of a script with parameters for its holes, or without any if `is_exact`. Returns

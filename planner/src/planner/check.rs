@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_binder::context::Session;
+use rainstorm_optimizer::differences::{Place, differences};
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::{JobPlan, Script, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::parse::names::Qualified;
+use rainstorm_parser::parse::{self, ParseAttempt, Template};
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::settings::TimelineUse;
+use rainstorm_parser::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{Planner, ScriptPlanner, advice};
-use crate::context::Session;
-use crate::differences::{Place, differences};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
-use crate::parse::names::Qualified;
-use crate::parse::{self, ParseAttempt, Template};
-use crate::passwords::Passwords;
-use crate::query;
-use crate::settings::TimelineUse;
-use crate::steps::{JobPlan, Script, Step};
-use crate::syntax::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 
 impl Planner {
     /// Does the work of [`check`](Self::check), with the planner's own types.

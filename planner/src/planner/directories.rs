@@ -3,15 +3,17 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Catalog, Relation, TableDefinition};
+use rainstorm_optimizer::steps::{PipelineStep, Purge, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::syntax::{
+    CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand,
+};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::context::Session;
 use crate::define::{self, chosen_directory, log_of};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::steps::{PipelineStep, Purge, Step};
-use crate::syntax::{CreateTable, Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 use crate::{stored, temporary};
 
 impl ScriptPlanner<'_> {

@@ -2,12 +2,12 @@
 
 use rainstorm_catalog::{Catalog, MaterializedView, RelationKind};
 use rainstorm_core::connector::named;
+use rainstorm_parser::parse::parse_script_in;
+use rainstorm_parser::settings::Settings;
+use rainstorm_parser::syntax::{CreateSink, Statement};
 use sqlparser::ast::{Expr, GroupByExpr, SelectItem, SetExpr};
 
 use super::ScriptPlanner;
-use crate::parse::parse_script_in;
-use crate::settings::Settings;
-use crate::syntax::{CreateSink, Statement};
 
 impl ScriptPlanner<'_> {
     /// Returns the default key of a sink of documents, if it is a part of its relation's key.

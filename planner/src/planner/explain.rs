@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_binder::infer::{FileColumns, file_table};
+use rainstorm_binder::resolve::resolve_query;
 use rainstorm_catalog::{MaterializedView, Relation};
 use rainstorm_core::delta_join::DeltaJoin;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::{JobPlan, Step, TimedStep};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::{NameFilter, ParsedStatement, Statement, TableCommand};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::infer::{FileColumns, file_table};
-use crate::resolve::resolve_query;
-use crate::steps::{JobPlan, Step, TimedStep};
-use crate::syntax::{NameFilter, ParsedStatement, Statement, TableCommand};
-use crate::{query, show};
+use crate::show;
 
 impl ScriptPlanner<'_> {
     pub(super) fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
@@ -22,9 +23,9 @@ impl ScriptPlanner<'_> {
             return Ok(());
         }
         if self.session.external_table(&name.value).is_some() {
-            crate::privileges::check_external(name.span)?;
+            rainstorm_binder::privileges::check_external(name.span)?;
         }
-        if let Some(table) = crate::infer::external_table(&self.session, name, &[])? {
+        if let Some(table) = rainstorm_binder::infer::external_table(&self.session, name, &[])? {
             self.push(Step::Rows(show::describe_table(&table, &[])));
             return Ok(());
         }
@@ -108,8 +109,8 @@ impl ScriptPlanner<'_> {
                     self.definer(true).define_materialized(&self.session, create, freshness)?;
                 let view = self.with_error_limit(&view, error_limit, create.name.span)?;
                 let job = self.checked_job(&view, create.name.span)?;
-                let estimate = if crate::privileges::hidden_reads() == 0 {
-                    crate::infer::estimate(&job.graph)?
+                let estimate = if rainstorm_binder::privileges::hidden_reads() == 0 {
+                    rainstorm_binder::infer::estimate(&job.graph)?
                 } else {
                     // The figures would tell of rows that a view hides.
                     Some(

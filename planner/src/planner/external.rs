@@ -3,25 +3,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::infer;
+use rainstorm_binder::resolve::resolve_result;
+use rainstorm_binder::table_options::{absolute_url, check_unmasked};
 use rainstorm_catalog::{Column, ExternalCatalog, Namespace, TableDefinition};
 use rainstorm_core::connector::{OptionSubject, connectors, named};
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::query::BoundInsert;
+use rainstorm_optimizer::steps::{PipelineStep, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::syntax::{CreateMode, CreateTable, ExternalCommand, Insert, TableOption};
+use rainstorm_parser::types::{identifier_sql, text_sql};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::has_dependent;
-use crate::context::Session;
 use crate::define::{self, Dependency};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::passwords::Passwords;
-use crate::query::BoundInsert;
-use crate::resolve::resolve_result;
 use crate::show::text_rows;
-use crate::steps::{PipelineStep, Step};
-use crate::syntax::{CreateMode, CreateTable, ExternalCommand, Insert, TableOption};
-use crate::table_options::{absolute_url, check_unmasked};
-use crate::types::{identifier_sql, text_sql};
-use crate::{infer, query};
 
 impl ScriptPlanner<'_> {
     pub(super) fn external_command(

@@ -6,18 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::privileges;
 use rainstorm_catalog::{
     Catalog, GenerationId, Index, Materialization, MaterializedView, Namespace, Obstacles,
     Relation, TableDefinition,
 };
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::syntax::Statement;
 
 use super::inputs::session_of;
 use super::sources::table_of_generation;
 use super::{Planner, ScriptPlanner};
-use crate::context::Session;
-use crate::error::SqlErrors;
-use crate::privileges;
-use crate::syntax::Statement;
 
 /// The effect of a new generation on the views of its table.
 #[doc(hidden)]

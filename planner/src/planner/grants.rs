@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::privileges::{Holder, roles_of};
 use rainstorm_catalog::{DefaultGrants, EVERYONE, Grants, Namespace};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::{Grant, Granted, Object};
+use rainstorm_parser::users::{Role, User, UserCommand, name_of};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::access::CURRENT_USER;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::privileges::{Holder, roles_of};
-use crate::steps::Step;
-use crate::syntax::{Grant, Granted, Object};
-use crate::users::{Role, User, UserCommand, name_of};
 
 /// The name under which PostgreSQL's catalog shows the admins as an owner.
 const ADMINS: &str = "rainstorm";

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::resolve::sequence_name;
 use rainstorm_catalog::{
     Catalog, Change, Namespace, Relation, Sequence, TableDefinition, TableKind, full_name,
     short_name,
 };
+use rainstorm_parser::parse::snippet;
+use rainstorm_parser::syntax::{ParsedStatement, Statement};
+use rainstorm_parser::types::text_sql;
 use sqlparser::ast::{Ident, ObjectNamePart, SetExpr, TableAlias, TableFactor};
 
 use super::ScriptPlanner;
-use crate::parse::snippet;
-use crate::resolve::sequence_name;
-use crate::syntax::{ParsedStatement, Statement};
-use crate::types::text_sql;
 
 impl ScriptPlanner<'_> {
     /// Finds the table and the column of the identity whose sequence has a name.

@@ -4,19 +4,19 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::privileges::is_visible;
 use rainstorm_catalog::{Catalog, IndexOrder, Sequence};
 use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition};
+use rainstorm_optimizer::query::is_writable;
+use rainstorm_optimizer::steps::{Step, TimedStep};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
+use rainstorm_parser::syntax::TableName;
+use rainstorm_parser::syntax::{IndexClause, IndexCommand};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
 use crate::define::indexes::rename_index;
 use crate::define::indexes::{indexes_of, new_index};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
-use crate::privileges::is_visible;
-use crate::query::is_writable;
-use crate::steps::{Step, TimedStep};
-use crate::syntax::TableName;
-use crate::syntax::{IndexClause, IndexCommand};
 use crate::{define, show};
 
 impl ScriptPlanner<'_> {

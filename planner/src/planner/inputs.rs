@@ -4,20 +4,22 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::physical_expr::utils::collect_columns;
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::privileges;
 use rainstorm_catalog::{
     Catalog, MaterializedView, Namespace, ROW_ID, Relation, TableDefinition, ViewDefinition,
 };
 use rainstorm_core::graph::{JobGraph, Node};
+use rainstorm_optimizer::query;
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
+use rainstorm_parser::parse;
+use rainstorm_parser::settings::TimelineUse;
+use rainstorm_parser::syntax::Statement;
+use rainstorm_parser::types::identifier_sql;
 use sqlparser::tokenizer::Span;
 
 use super::{Planner, ScriptPlanner};
-use crate::context::{QueryContext, Session};
 use crate::define::Dependency;
-use crate::error::{SqlError, SqlErrorCode};
-use crate::settings::TimelineUse;
-use crate::syntax::Statement;
-use crate::types::identifier_sql;
-use crate::{parse, privileges, query};
 
 const NEEDS_WATERMARK: &str =
     "would need another plan; only the expression and the options of its watermark can change";
@@ -99,7 +101,7 @@ impl ScriptPlanner<'_> {
             }
             let bare = ViewDefinition { columns: Vec::new(), ..(*view).clone() };
             let kept = columns(before, &bare).ok().and_then(|own| with_columns(&view, &own));
-            let errors: crate::error::SqlErrors =
+            let errors: rainstorm_parser::error::SqlErrors =
                 match kept.map(|kept| (columns(after, &kept), kept)) {
                     Some((Ok(_), kept)) => {
                         after.catalog.put_relation(Relation::View(Arc::new(kept)));

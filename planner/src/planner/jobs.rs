@@ -1,13 +1,13 @@
 //! Groups the INSERTs of a script into jobs.
 
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_optimizer::query::{self, BoundInsert};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::syntax::Insert;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::query::{self, BoundInsert};
-use crate::steps::Step;
-use crate::syntax::Insert;
 
 impl ScriptPlanner<'_> {
     pub(super) fn insert(&mut self, bound: Vec<BoundInsert>) -> Result<(), SqlErrors> {

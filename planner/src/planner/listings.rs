@@ -1,17 +1,17 @@
 //! Plans SHOW. A user who is not an admin sees only its own roles and the grants that concern it.
 
+use rainstorm_binder::privileges::Holder;
 use rainstorm_catalog::{Access, DefaultGrants, Namespace, PUBLIC, Privilege};
+use rainstorm_optimizer::steps::{FOR_DISPLAY, Step};
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::syntax::{Listing, Show};
+use rainstorm_parser::types::identifier_sql;
+use rainstorm_parser::users::{Role, name_of};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::error::SqlErrors;
-use crate::passwords::Passwords;
-use crate::privileges::Holder;
 use crate::show::{self, text_rows};
-use crate::steps::{FOR_DISPLAY, Step};
-use crate::syntax::{Listing, Show};
-use crate::types::identifier_sql;
-use crate::users::{Role, name_of};
 
 impl ScriptPlanner<'_> {
     /// Lists the objects of one schema, or else those on the search path.
@@ -34,7 +34,7 @@ impl ScriptPlanner<'_> {
             sql = sql.replacen(&identifier_sql(relation.name()), &qualified, 1);
         }
         if self.holder().is_some_and(|user| !user.owns(Namespace::Relation, relation.name())) {
-            sql = crate::passwords::without_url_path(&sql);
+            sql = rainstorm_parser::passwords::without_url_path(&sql);
         }
         self.push(Step::Rows(text_rows(["sql"], [[Passwords::find(&sql).masked()]])));
         Ok(())

@@ -4,26 +4,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{
     Materialization, MaterializedView, Relation, RelationKind, TableDefinition,
 };
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::OperatorSpec;
 use rainstorm_core::wording::describe_ms;
+use rainstorm_optimizer::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unplanned};
+use rainstorm_parser::parse;
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{
+    CreateView, Drop, ObjectKind, Subscribe, TableName, ViewAlteration, ViewCommand,
+};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::context::Session;
 use crate::define::{self, Dependency};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::passwords::Passwords;
-use crate::settings::{Settings, TimelineUse};
-use crate::steps::{CreatedTable, JobPlan, Step, ViewAction, ViewStep};
-use crate::syntax::{
-    CreateView, Drop, ObjectKind, Subscribe, TableName, ViewAlteration, ViewCommand,
-};
-use crate::{parse, show};
+use crate::show;
 
 pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
     ViewStep::new(view.table.name.clone(), view.record.id.clone(), action)
@@ -65,6 +66,7 @@ impl ScriptPlanner<'_> {
                 self.push(Step::Flush);
                 Ok(())
             }
+            _ => Err(unplanned().into()),
         }
     }
 
@@ -105,7 +107,9 @@ impl ScriptPlanner<'_> {
 
     /// Adds the step that waits for a build, and lets the later statements read that build.
     pub(super) fn build(&mut self, view: &MaterializedView, build: u64, is_forced: bool) {
-        self.push(Step::View(ViewStep { is_forced, ..view_step(view, ViewAction::Build(build)) }));
+        let mut step = view_step(view, ViewAction::Build(build));
+        step.is_forced = is_forced;
+        self.push(Step::View(step));
         self.assume_served(view, build);
     }
 
@@ -263,6 +267,7 @@ impl ScriptPlanner<'_> {
                 );
                 "refreshed"
             }
+            _ => return Err(unplanned().into()),
         };
         self.push(Step::Done { message: format!("materialized view {} {verb}", view.table.name) });
         Ok(())

@@ -5,27 +5,27 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::resolve::{parse_constraint, resolve_insert};
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{Namespace, Relation, TableDefinition};
 use rainstorm_core::wording::identifier_sql;
+use rainstorm_optimizer::query::BoundWrite;
+use rainstorm_optimizer::steps::{CreatedTable, Purge, Step};
+use rainstorm_optimizer::write::Purpose;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::parse::snippet;
+use rainstorm_parser::pg_schema::SequenceFile;
+use rainstorm_parser::settings::TimelineUse;
+use rainstorm_parser::syntax::{Action, Insert, Verb, Write};
+use rainstorm_parser::transaction::TransactionStep;
 use sqlparser::ast::{
     Assignment, AssignmentTarget, Expr, Ident, Query, SelectItem, SetExpr, TableFactor, Value,
 };
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::context::{QueryContext, Session};
 use crate::define::{self, Migration, Origin};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::parse::snippet;
-use crate::pg_schema::SequenceFile;
-use crate::query::BoundWrite;
-use crate::resolve::{parse_constraint, resolve_insert};
-use crate::settings::TimelineUse;
-use crate::steps::{CreatedTable, Purge, Step};
-use crate::syntax::{Action, Insert, Verb, Write};
-use crate::transaction::TransactionStep;
-use crate::write::Purpose;
 
 /// The name under which a write is planned for the new definition, while its query reads the old one.
 const NEW_ROWS: &str = "altered table";
@@ -227,9 +227,9 @@ impl ScriptPlanner<'_> {
                 Some(Origin::Column(name)) => Expr::Identifier(quoted(name)),
                 Some(Origin::Using(expr)) => (**expr).clone(),
                 _ if is_rewrite => continue,
-                _ => crate::parse::cast(
+                _ => rainstorm_parser::parse::cast(
                     Expr::value(Value::Null),
-                    crate::parse::custom_type(column.declared.clone()),
+                    rainstorm_parser::parse::custom_type(column.declared.clone()),
                 ),
             };
             columns.push(quoted(&column.name));

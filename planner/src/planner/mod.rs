@@ -43,28 +43,31 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::privileges::{Accounts, Needs};
 use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_core::connector::timeline::Timestamp;
 use rainstorm_core::time::ClockRef;
 use rainstorm_functions::{Registry, registry};
+use rainstorm_optimizer::query::BoundInsert;
+use rainstorm_optimizer::steps::{PipelineStep, RUN_ID, Script, Step, TimedStep};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::parse::names::Qualified;
+use rainstorm_parser::parse::{self, Template};
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::syntax::{
+    DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
+};
+use rainstorm_parser::transaction;
+use rainstorm_parser::users::User;
+use rainstorm_parser::visit::{CancelScope, check_cancelled};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
-use crate::context::{QueryContext, Session};
 use crate::define::{self, Definer};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::parse::names::Qualified;
-use crate::parse::{self, Template};
-use crate::passwords::Passwords;
 use crate::pg_catalog::{Host, POSTGRES_PORT};
-use crate::privileges::{Accounts, Needs};
-use crate::query::BoundInsert;
-use crate::steps::{PipelineStep, RUN_ID, Script, Step, TimedStep};
+use crate::stored;
 use crate::stored::StoredCatalog;
-use crate::syntax::{DEFAULT_DATABASE, ObjectKind, ParsedStatement, Show, Statement, TableCommand};
-use crate::users::User;
-use crate::visit::{CancelScope, check_cancelled};
-use crate::{stored, transaction};
 
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
 /// RESET.
@@ -296,7 +299,7 @@ impl<'a> ScriptPlanner<'a> {
     /// Plans a statement of the script, after the warnings about the tables that it reads.
     fn examined_statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         self.serve_waiting_tables(&parsed.statement);
-        crate::warnings::take();
+        rainstorm_binder::warnings::take();
         self.begin_statement(Some(&parsed.statement))?;
         let (first, pending) = (self.steps.len(), self.pending.len());
         self.authorized_statement(self.reading_identity(parsed).as_ref().unwrap_or(parsed))?;
@@ -306,7 +309,7 @@ impl<'a> ScriptPlanner<'a> {
             pending,
         )?;
         let own = self.steps.split_off(first.min(self.steps.len()));
-        for message in crate::warnings::take() {
+        for message in rainstorm_binder::warnings::take() {
             self.push(Step::Warning { message });
         }
         self.steps.extend(own);

@@ -7,17 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{
     Catalog, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
 };
+use rainstorm_optimizer::steps::{Step, ViewAction};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::settings::TimelineUse;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::view_step;
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::settings::TimelineUse;
-use crate::steps::{Step, ViewAction, ViewStep};
 
 /// A build that a statement has made necessary.
 pub(super) struct Rebuild {
@@ -43,7 +43,7 @@ impl ScriptPlanner<'_> {
         }
         self.flush()?;
         self.check_inherited_readers(table, span)?;
-        let _others = crate::privileges::unrestricted();
+        let _others = rainstorm_binder::privileges::unrestricted();
         let tables = mark_mutable(&mut self.session.catalog, table);
         // A temporary table has no views, but may share its directory with a table that has.
         mark_mutable(&mut self.session.temporary, table);
@@ -132,7 +132,8 @@ impl ScriptPlanner<'_> {
     /// Adds the steps that wait for the builds which the current statement has made necessary.
     pub(super) fn await_rebuilds(&mut self) {
         for Rebuild { view, build, is_suspended } in std::mem::take(&mut self.rebuilds) {
-            let step = ViewStep { is_implied: true, ..view_step(&view, ViewAction::Build(build)) };
+            let mut step = view_step(&view, ViewAction::Build(build));
+            step.is_implied = true;
             self.push(Step::View(step));
             if !is_suspended {
                 self.assume_served(&view, build);

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_catalog::{Catalog, Namespace, Relation, Sequence, TableDefinition, TableKind};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::parse::{self, names::Qualified};
+use rainstorm_parser::syntax::{
+    CreateMode, Given, MaintenanceClause, ObjectCommand, ParsedStatement, SequenceClauses,
+    Statement, TableCommand, TableName,
+};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::define::{self, sequences};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::parse::{self, names::Qualified};
-use crate::steps::Step;
-use crate::syntax::{
-    CreateMode, Given, MaintenanceClause, ObjectCommand, ParsedStatement, SequenceClauses,
-    Statement, TableCommand, TableName,
-};
 
 /// The conditions that DO can ignore.
 const CONDITIONS: [(&str, SqlErrorCode); 8] = [

@@ -6,20 +6,21 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
+use rainstorm_binder::bind::bind_query;
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::resolve::{labelled_field, resolve_with_parameters};
 use rainstorm_catalog::Column;
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::any_function;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::Script;
+use rainstorm_parser::parse;
+use rainstorm_parser::parse::names::Qualified;
+use rainstorm_parser::syntax::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
+use rainstorm_parser::visit::change_expressions;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};
-use crate::bind::bind_query;
-use crate::context::{QueryContext, Session};
-use crate::parse::names::Qualified;
-use crate::resolve::{labelled_field, resolve_with_parameters};
-use crate::steps::Script;
-use crate::syntax::{Insert, Statement, TableCommand, Write, WritingWith, is_default};
-use crate::visit::change_expressions;
-use crate::{parse, query};
 
 type Types = BTreeMap<usize, Field>;
 
@@ -61,7 +62,8 @@ impl ScriptPlanner<'_> {
 fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Types) {
     match statement {
         Statement::Query(query) => {
-            let (session, query) = crate::resolve::in_own_dialect(context.session, query);
+            let (session, query) =
+                rainstorm_binder::resolve::in_own_dialect(context.session, query);
             of_query(QueryContext { session: &session, ..context }, &query, types);
         }
         Statement::Insert(inserts) => inserts.iter().for_each(|it| of_insert(context, it, types)),

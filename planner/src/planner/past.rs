@@ -7,14 +7,13 @@ use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
 use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
 use rainstorm_core::traverse::TraversePlan as _;
+use rainstorm_optimizer::query::is_writable;
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::{Statement, TableCommand, Verb};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::query::is_writable;
-use crate::settings::ReadSettings;
-use crate::steps::Step;
-use crate::syntax::{Statement, TableCommand, Verb};
 
 impl ScriptPlanner<'_> {
     /// Plans a statement whose query reads all relations at an earlier timestamp.
@@ -25,7 +24,9 @@ impl ScriptPlanner<'_> {
         span: Span,
     ) -> Result<(), SqlErrors> {
         let (settings, first) = (self.session.settings.clone(), self.steps.len());
-        self.push(Step::Reading(ReadSettings { as_of: Some(at), ..settings.reads() }));
+        let mut reads = settings.reads();
+        reads.as_of = Some(at);
+        self.push(Step::Reading(reads));
         self.session.settings.set("execution.runtime-mode", "batch").map_err(SqlError::from)?;
         self.past = Some(at);
         let planned = self.reading_statement(statement, span);

@@ -4,15 +4,16 @@
 //! result with the definitions, settings and rights of that moment.
 
 use arrow::datatypes::Field;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::parse;
+use rainstorm_parser::parse::names::Qualified;
+use rainstorm_parser::prepared::{Execute, NamedCommand, Prepare, StatementText, Value, ValueType};
+use rainstorm_parser::syntax::{CatalogCommand, Statement};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::parse::names::Qualified;
-use crate::prepared::{Execute, NamedCommand, Prepare, StatementText, Value, ValueType};
-use crate::steps::Step;
-use crate::syntax::{CatalogCommand, Statement};
-use crate::{parse, query};
 
 /// The most prepared statements of a session. Its client keeps a copy of them all.
 const STATEMENTS_MAX: usize = 1000;

@@ -1,9 +1,9 @@
 //! Keeps foreign keys and owned sequences in step with the tables and columns that they name.
 
 use rainstorm_catalog::{Catalog, Change, Namespace, TableDefinition, TableKind};
+use rainstorm_optimizer::steps::Step;
 
 use super::ScriptPlanner;
-use crate::steps::Step;
 
 impl ScriptPlanner<'_> {
     /// Removes the foreign keys and the sequences that depend on the tables which a statement has dropped.

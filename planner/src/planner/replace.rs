@@ -6,14 +6,14 @@ use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_catalog::{
     Catalog, Column, Draft, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
 };
+use rainstorm_optimizer::steps::{PipelineStep, Step, ViewAction};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::{Planner, ScriptPlanner};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::settings::{Settings, TimelineUse};
-use crate::steps::{PipelineStep, Step, ViewAction};
-use crate::syntax::{CreateView, PipelineCommand, Replacement, TableName, ViewSetting};
 use crate::{define, show};
 
 fn invalid(span: Span, message: String) -> SqlError {

@@ -1,17 +1,17 @@
 //! Plans the statements about schemas, and those that rename or move a table or view.
 
+use rainstorm_binder::context::no_schema;
 use rainstorm_catalog::{Namespace, PUBLIC, Relation, SYSTEM_SCHEMAS};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::settings::SEARCH_PATH;
+use rainstorm_parser::syntax::{CatalogCommand, Destination, Statement, TableName};
+use rainstorm_parser::users::User;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::context::no_schema;
 use crate::define::{self, Renaming};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::settings::SEARCH_PATH;
-use crate::steps::Step;
-use crate::syntax::{CatalogCommand, Destination, Statement, TableName};
-use crate::users::User;
 
 fn invalid(name: &Ident, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)

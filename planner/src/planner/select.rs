@@ -1,18 +1,18 @@
 //! Plans a query whose rows go to the client.
 
+use rainstorm_binder::bind::RowOrder;
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::resolve::{in_own_dialect, resolve_result};
 use rainstorm_core::connector::named;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::{Step, WHOLE_RESULT};
+use rainstorm_parser::error::{SqlErrorCode, SqlErrors};
+use rainstorm_parser::settings::{LogRows, TimelineUse};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::bind::RowOrder;
-use crate::context::{QueryContext, Session};
-use crate::error::{SqlErrorCode, SqlErrors};
 use crate::pg_catalog::POSTGRES_PORT;
-use crate::query;
-use crate::resolve::{in_own_dialect, resolve_result};
-use crate::settings::{LogRows, TimelineUse};
-use crate::steps::{Step, WHOLE_RESULT};
 
 const SCRIPT_TABLES: &str = "SHOW TABLES lists the catalog; a table that a script of `rainstorm \
     run` or `submit` defines exists only in that script";

@@ -1,13 +1,13 @@
 //! Plans SET and RESET.
 
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::settings::{DIALECT, InvalidSetting, ROLE_SETTING, SetOutcome, TimelineUse};
+use rainstorm_parser::syntax::Statement;
+use rainstorm_parser::transaction;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::settings::{DIALECT, InvalidSetting, ROLE_SETTING, SetOutcome, TimelineUse};
-use crate::steps::Step;
-use crate::syntax::Statement;
-use crate::transaction;
 
 impl ScriptPlanner<'_> {
     /// A job has one value for each setting, so a change starts a new job.

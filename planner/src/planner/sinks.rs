@@ -4,23 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_binder::privileges::is_visible;
 use rainstorm_catalog::{
     CATALOG_TABLE, Catalog, Materialization, MaterializedView, Namespace, Relation, SinkTarget,
     TableDefinition, relation_sql,
 };
 use rainstorm_core::connector::{SINK_DEAD_LETTER_TABLE, named};
-use sqlparser::ast::Ident;
-
-use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::privileges::is_visible;
-use crate::settings::{Settings, TimelineUse};
-use crate::steps::{JobPlan, PipelineStep, Step, ViewAction};
-use crate::syntax::{
+use rainstorm_optimizer::steps::{JobPlan, PipelineStep, Step, ViewAction};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::parse;
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateSink, CreateTable, CreateView, Statement,
     TableOption,
 };
-use crate::{define, parse};
+use sqlparser::ast::Ident;
+
+use super::ScriptPlanner;
+use crate::define;
 
 /// The option of a table that a sink has as its freshness.
 const COMMIT_INTERVAL: &str = "sink.commit-interval";

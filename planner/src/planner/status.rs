@@ -1,11 +1,11 @@
 //! Plans EXPLAIN STATUS and RESET WATERMARK, which name a view or a job.
 
+use rainstorm_optimizer::steps::{PipelineId, PipelineStep, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::syntax::PipelineName;
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::steps::{PipelineId, PipelineStep, Step};
-use crate::syntax::PipelineName;
 use rainstorm_catalog::{Relation, RelationKind};
 
 impl ScriptPlanner<'_> {

@@ -7,15 +7,15 @@ use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_catalog::{Column, Relation, TableDefinition};
 use rainstorm_core::connector::timeline::{Definition, Timestamp};
 use rainstorm_core::wording::describe_ms;
+use rainstorm_optimizer::query::{bind_row_filter, timestamp_of};
+use rainstorm_optimizer::steps::{PipelineStep, Step, Subscription, SubscriptionOptions};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::syntax::{PipelineCommand, Statement, Subscribe, ViewCommand};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::define;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::query::{bind_row_filter, timestamp_of};
-use crate::steps::{PipelineStep, Step, Subscription, SubscriptionOptions};
-use crate::syntax::{PipelineCommand, Statement, Subscribe, ViewCommand};
 
 fn invalid(span: Span, message: impl Into<String>) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message.into())

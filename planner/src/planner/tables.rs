@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::infer;
+use rainstorm_binder::resolve::{resolve_query, resolve_result};
 use rainstorm_catalog::{Relation, RelationKind, TableDefinition};
 use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::files::ExportSpec;
+use rainstorm_optimizer::query::{self, BoundInsert, BoundWrite};
+use rainstorm_optimizer::steps::{CreatedTable, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unplanned};
+use rainstorm_parser::syntax::{
+    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
+};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::define::{self, TableFromQuery};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::infer;
-use crate::query::{self, BoundInsert, BoundWrite};
-use crate::resolve::{resolve_query, resolve_result};
-use crate::steps::{CreatedTable, Step};
-use crate::syntax::{
-    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
-};
 
 impl ScriptPlanner<'_> {
     pub(super) fn table_command(
@@ -52,6 +52,7 @@ impl ScriptPlanner<'_> {
             TableCommand::Object(command) => self.object_command(command, span),
             TableCommand::With(statement) => self.writing_with(statement, span),
             TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
+            _ => Err(unplanned().into()),
         }
     }
 
@@ -71,7 +72,8 @@ impl ScriptPlanner<'_> {
             }
             RelationKind::Table(table) if let Some(kind) = table.kind_of_holder() => kind,
             RelationKind::Table(table)
-                if !table.is_system() && crate::pg_schema::table_oid(table).is_none() =>
+                if !table.is_system()
+                    && rainstorm_parser::pg_schema::table_oid(table).is_none() =>
             {
                 return Ok(Arc::clone(table));
             }

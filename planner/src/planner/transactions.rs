@@ -1,21 +1,23 @@
 //! Plans the statements that control transactions, and refuses what a transaction does not allow.
 
 use rainstorm_base::ids::unique_id;
-use sqlparser::ast::Ident;
-use sqlparser::tokenizer::Span;
-
-use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::query::{self, BoundWrite};
-use crate::settings::TimelineUse;
-use crate::steps::Step;
-use crate::syntax::{
+use rainstorm_optimizer::query::{self, BoundWrite};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::settings::TimelineUse;
+use rainstorm_parser::syntax::{
     CatalogCommand, ExternalCommand, IndexCommand, MaintenanceClause, ParsedStatement,
     PipelineCommand, SecretCommand, SourceCommand, Statement, TableCommand, Verb, ViewCommand,
     Write,
 };
-use crate::transaction::{LockMode, LockTables, Modes, TransactionCommand, TransactionStep};
-use crate::users::UserCommand;
+use rainstorm_parser::transaction::{
+    LockMode, LockTables, Modes, TransactionCommand, TransactionStep,
+};
+use rainstorm_parser::users::UserCommand;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
 
 const OUTSIDE: &str = "run it outside a transaction; in a driver, turn on autocommit";
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{Catalog, MaterializedView, Relation, TableDefinition, ViewDefinition};
+use rainstorm_parser::parse::parse_script_in;
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{Statement, TableCommand};
 
 use super::ScriptPlanner;
-use crate::parse::parse_script_in;
-use crate::settings::{Settings, TimelineUse};
-use crate::syntax::{Statement, TableCommand};
 
 impl ScriptPlanner<'_> {
     /// Lets definitions use the new views as if they were built.

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use rainstorm_base::units::parse_duration;
+use rainstorm_binder::infer;
 use rainstorm_catalog::{Access, DroppedTable, EVERYONE, Namespace, Relation, TableDefinition};
+use rainstorm_optimizer::steps::{DROPPED_TABLE_RETENTION, PipelineStep, Purge, Step};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::CreateMode;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use crate::define::{self, indexes};
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::steps::{DROPPED_TABLE_RETENTION, PipelineStep, Purge, Step};
-use crate::syntax::CreateMode;
-use crate::{infer, stored};
+use crate::stored;
 
 /// The only setting of the cluster.
 const RETENTION: &str = "dropped_table_retention";

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use rainstorm_catalog::{Catalog, Index, Relation, TableDefinition, Uniqueness};
 use rainstorm_core::connector::timeline::is_managed_directory;
+use rainstorm_optimizer::query::{self, BoundInsert, BoundWrite};
+use rainstorm_optimizer::steps::Step;
+use rainstorm_optimizer::write::POSTED_ROWS;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::settings::{Settings, TimelineUse};
+use rainstorm_parser::syntax::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::query::{self, BoundInsert, BoundWrite};
-use crate::settings::{Settings, TimelineUse};
-use crate::steps::Step;
-use crate::syntax::{Insert, Statement, TableCommand, Verb, Write, WritingWith};
-use crate::write::POSTED_ROWS;
 
 impl ScriptPlanner<'_> {
     /// Plans UPDATE, DELETE, or an INSERT with ON CONFLICT or RETURNING.

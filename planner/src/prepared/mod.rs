@@ -12,22 +12,7 @@
 //! # Ok::<(), rainstorm_planner::error::SqlErrors>(())
 //! ```
 
-mod argument;
-mod constants;
-#[doc(hidden)]
-pub mod insert;
 pub mod lookup;
-mod named;
-#[doc(hidden)]
-pub mod shape;
-mod text;
-mod value;
 
-#[doc(hidden)]
-pub use rainstorm_functions::postgres::parse_interval;
-
-#[doc(hidden)]
-pub use self::named::{Execute, NamedCommand, Prepare};
-pub use self::text::{BoundText, StatementText, character_at, literal_variables};
-pub use self::value::{Value, ValueType, parse_boolean};
-pub use crate::parse::unescape;
+#[doc(inline)]
+pub use rainstorm_parser::prepared::*;

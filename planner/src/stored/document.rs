@@ -17,21 +17,21 @@
 //! | version | adds |
 //! | --- | --- |
 //! | 4 | the query and the record of a materialized view as fields |
-//! | 5 to 8 | more [hidden options](crate::hidden_options); schemas, roles, grants, [pages](super::pages) and Python functions |
+//! | 5 to 8 | more [hidden options](rainstorm_binder::hidden_options); schemas, roles, grants, [pages](super::pages) and Python functions |
 //! | 9 | the kind and the attributes of a table as fields, in place of hidden options |
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Catalog, DefaultGrants};
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::SqlErrors;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::object::{Encoded, Object};
 use super::pages::Page;
 use super::{HEADER, invalid};
-use crate::context::Session;
-use crate::error::SqlErrors;
 
 pub(super) const FIRST_VERSION: u32 = 3;
 /// Release 0.2, which would miss the rows that are only on the timeline, refuses this version.

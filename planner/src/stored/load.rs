@@ -3,16 +3,16 @@
 //! The objects that a definition refers to may have changed since it was stored. Such a definition
 //! is kept as text, because it must neither prevent a start nor be lost.
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::hidden_options::QUERY;
 use rainstorm_catalog::{Namespace, ObjectKind, Unreadable};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::syntax::Statement;
 
 use super::invalid;
-use crate::context::Session;
 use crate::define::Definer;
-use crate::error::SqlErrors;
-use crate::hidden_options::QUERY;
-use crate::syntax::Statement;
 
 /// Adds the object of a CREATE statement to the session's catalog, and returns its name.
 pub(super) fn define<'a>(

@@ -14,7 +14,9 @@ mod pages;
 mod script;
 
 use rainstorm_base::format::Format;
+use rainstorm_binder::hidden_options;
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
 use sqlparser::tokenizer::Span;
 
 use self::document::Document;
@@ -24,9 +26,6 @@ pub use self::dropped::dropped_tables;
 pub use self::pages::{CatalogFiles, StoredCatalog};
 pub use self::script::to_script;
 use rainstorm_catalog::{Attributes, Catalog, Namespace, TableDefinition, TableKind};
-
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::hidden_options;
 
 /// The prefix of the first line, which the version follows. Version 1 has no such line.
 const HEADER: &str = "-- rainstorm catalog ";

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::hidden_options::{self, QUERY, RECORD};
 use rainstorm_catalog::{
     Access, Attributes, Catalog, DefaultGrants, Grants, Namespace, ObjectKind, Relation,
     TableDefinition, TableKind, Unreadable, text_sql,
 };
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::parse::parse_script;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{invalid, load};
-use crate::context::Session;
-use crate::error::SqlErrors;
-use crate::hidden_options::{self, QUERY, RECORD};
-use crate::parse::parse_script;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

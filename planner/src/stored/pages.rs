@@ -10,12 +10,12 @@ use imbl::OrdMap;
 use rainstorm_base::ids::unique_id;
 use rainstorm_catalog::{Catalog, Difference, Namespace};
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::SqlErrors;
 use serde::{Deserialize, Serialize};
 
 use super::document::{Document, VERSION, VERSION_WITH_TIMELINE};
 use super::object::Encoded;
 use super::{document_of, invalid, version_of};
-use crate::error::SqlErrors;
 
 /// The most changed objects in the head.
 const HEAD_OBJECTS_MAX: usize = 64;

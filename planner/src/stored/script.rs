@@ -2,18 +2,18 @@
 //!
 //! Version 2 adds dialects and time zones. The lowest version that suffices is written.
 
+use rainstorm_binder::context::Session;
+use rainstorm_binder::hidden_options;
 use rainstorm_catalog::syntax::pin::{Pin, has_pin};
 use rainstorm_catalog::{Access, Catalog, Relation, Unreadable};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::Registry;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::parse::{self, ParseAttempt};
+use rainstorm_parser::syntax::ObjectKind;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{HEADER, load};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::hidden_options;
-use crate::parse::{self, ParseAttempt};
-use crate::syntax::ObjectKind;
 
 /// What follows each statement.
 const END: &str = ";\n\n";

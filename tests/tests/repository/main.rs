@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 const FUNCTION_LINES: usize = 70;
 /// A file that has grown past this, tests left out, is two files.
 const FILE_LINES: usize = 500;
+/// The most lines in one of the planner's crates, with its unit tests.
+const PLANNER_CRATE_LINES: usize = 35_000;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the repository").into()
@@ -112,6 +114,17 @@ fn files_are_short() {
         .map(|(path, lines)| format!("{}: {lines} lines without tests", path.display()))
         .collect::<Vec<_>>();
     no_complaints(&long);
+}
+
+#[test]
+fn the_crates_of_the_planner_are_small() {
+    let sources = sources();
+    for folder in ["parser/src", "binder/src", "optimizer/src", "src"] {
+        let folder = root().join("planner").join(folder);
+        let own = sources.iter().filter(|(path, _)| path.starts_with(&folder));
+        let lines: usize = own.map(|(_, text)| text.lines().count()).sum();
+        assert!((1..=PLANNER_CRATE_LINES).contains(&lines), "{}: {lines} lines", folder.display());
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The functions to which the planner translates PostgreSQL's functions, operators and casts.
 //!
-//! Users do not call them by these names. `planner/src/pg_schema/signatures.txt` says which
+//! Users do not call them by these names. `planner/parser/src/pg_schema/signatures.txt` says which
 //! call means which of them.
 
 mod arrays;

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
+use rainstorm_binder::resolve::parse_constraint;
 use rainstorm_catalog::syntax::{print::expression_sql, visit::change_expressions};
 use rainstorm_catalog::{Column, ColumnKind, Identity, SequenceOptions};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::pg_schema::types::Type;
+use rainstorm_parser::syntax::{Alteration, ColumnAction, SequenceClauses, TableOption};
 use sqlparser::ast::{Expr, Ident};
 
 use super::{Migration, Origin};
 use crate::define::sequences;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::pg_schema::types::Type;
-use crate::resolve::parse_constraint;
-use crate::syntax::{Alteration, ColumnAction, SequenceClauses, TableOption};
 
 /// Gives a column another name in an expression. Returns whether the expression uses it.
 fn rename_in(expr: &mut Expr, from: &str, to: &Ident) -> bool {
@@ -196,7 +196,7 @@ impl Migration<'_> {
     /// Makes a column that this statement has added keep its present default for the existing rows.
     fn keep_filling(&mut self, column: &str) -> Result<(), SqlErrors> {
         if matches!(self.origins.get(column), Some(Origin::Added)) {
-            let default = crate::resolve::default_of(
+            let default = rainstorm_binder::resolve::default_of(
                 self.definer.context(self.session),
                 &self.table,
                 column,

@@ -1,12 +1,12 @@
 //! DROP, RENAME and VALIDATE of a constraint.
 
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use sqlparser::ast::Ident;
 
 use super::Migration;
 use crate::define::declarations::{constraint_name, constraint_names};
 use crate::define::from_query::UPSERTS;
 use crate::define::indexes::rename_index;
-use crate::error::{SqlError, SqlErrorCode};
 
 impl Migration<'_> {
     /// Returns the declared name of a constraint.

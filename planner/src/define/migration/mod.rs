@@ -11,21 +11,21 @@ mod constraints;
 
 use std::collections::BTreeMap;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Identity, TableDefinition, Uniqueness};
 use rainstorm_core::connector::Connector;
 use rainstorm_core::wording::identifier_sql;
+use rainstorm_optimizer::query::is_writable;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use rainstorm_parser::syntax::{
+    Action, Alteration, ColumnClauseKind, CreateTable, Elements, IndexClause, TableOption,
+};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 
 use super::declarations::{self, foreign_key_warnings};
 use super::indexes::new_index;
 use super::{Definer, from_query, sequences};
-use crate::context::Session;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use crate::query::is_writable;
-use crate::syntax::{
-    Action, Alteration, ColumnClauseKind, CreateTable, Elements, IndexClause, TableOption,
-};
 
 pub(super) use self::columns::check_uses;
 

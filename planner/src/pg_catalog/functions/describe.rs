@@ -1,18 +1,18 @@
 //! The functions that return the names, the definitions and the privileges of objects.
 
+use rainstorm_binder::privileges::Holder;
 use rainstorm_catalog::{DATABASE, EVERYONE, Namespace, Privilege};
+use rainstorm_parser::error::{SqlErrorCode, unsupported};
+use rainstorm_parser::pg_schema::names::{parse_name, quote};
+use rainstorm_parser::pg_schema::types::{self, Type};
+use rainstorm_parser::users::Role;
 use sqlparser::tokenizer::Span;
 
 use super::{Body, Call, Result, error};
-use crate::error::{SqlErrorCode, unsupported};
 use crate::pg_catalog::objects::Object;
 use crate::pg_catalog::privileges::{LETTERS, of_owner, role_oid};
 use crate::pg_catalog::rows::types::{BUILT_IN_FUNCTIONS, Routine};
 use crate::pg_catalog::value::Value;
-use crate::pg_schema::names::{parse_name, quote};
-use crate::pg_schema::types::{self, Type};
-use crate::privileges::Holder;
-use crate::users::Role;
 
 /// Numbers the elements of an array. The planner unnests its result.
 pub(super) const EXPAND_ARRAY: &str = "pg_numbered_elements";
@@ -80,7 +80,7 @@ fn format_type(call: &Call<'_>) -> Value {
     name.unwrap_or_else(|| if of.oid == 0 { "-" } else { "???" }.to_owned()).into()
 }
 
-fn invalid(message: String) -> crate::error::SqlError {
+fn invalid(message: String) -> rainstorm_parser::error::SqlError {
     error(SqlErrorCode::InvalidValue, message)
 }
 
@@ -282,7 +282,7 @@ fn has_any(call: &Call<'_>, is_held: impl Fn(Privilege) -> bool) -> Result {
 }
 
 /// Only an admin learns that an object which the session does not see does not exist.
-fn unseen(call: &Call<'_>, error: crate::error::SqlError) -> Result {
+fn unseen(call: &Call<'_>, error: rainstorm_parser::error::SqlError) -> Result {
     if call.snapshot.holder.role == Role::Admin { Err(error) } else { Ok(false.into()) }
 }
 

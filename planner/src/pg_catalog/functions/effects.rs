@@ -1,9 +1,9 @@
 //! The functions of sequences and of advisory locks.
 
 use rainstorm_catalog::{Privilege, TableDefinition, full_name};
+use rainstorm_parser::error::SqlErrorCode;
 
 use super::{Body, Call, Result, describe, error};
-use crate::error::SqlErrorCode;
 use crate::pg_catalog::{AdvisoryLock, SequenceFile, parse_name};
 
 #[rustfmt::skip]

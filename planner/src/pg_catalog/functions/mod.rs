@@ -20,17 +20,17 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
     Volatility,
 };
+use rainstorm_parser::error::{SqlError, SqlErrorCode, fail};
+use rainstorm_parser::pg_schema::PG_CATALOG;
+use rainstorm_parser::pg_schema::functions::{Behavior, DECLARED, Declared};
+use rainstorm_parser::pg_schema::host::Host;
+use rainstorm_parser::pg_schema::types::arrow_type;
 use sqlparser::ast::{self, Expr};
 use sqlparser::tokenizer::Span;
 
 use super::objects::Objects;
 use super::snapshot::Snapshot;
 use super::value::Value;
-use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::pg_schema::PG_CATALOG;
-use crate::pg_schema::functions::{Behavior, DECLARED, Declared};
-use crate::pg_schema::host::{Host, Interrupted};
-use crate::pg_schema::types::arrow_type;
 
 type Result<T = Value> = std::result::Result<T, SqlError>;
 type Body = fn(&Call<'_>) -> Result;
@@ -85,12 +85,6 @@ impl<'a> Call<'a> {
 
 fn error(code: SqlErrorCode, message: String) -> SqlError {
     SqlError::at(code, Span::empty(), message)
-}
-
-impl From<Interrupted> for SqlError {
-    fn from(_: Interrupted) -> Self {
-        error(SqlErrorCode::Cancelled, "the leader has not completed a call".to_owned())
-    }
 }
 
 impl Function {

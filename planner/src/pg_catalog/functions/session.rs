@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use rainstorm_catalog::DATABASE;
+use rainstorm_parser::error::{SqlErrorCode, unsupported};
+use rainstorm_parser::pg_schema::names::KEYWORDS;
+use rainstorm_parser::users::Role;
 use sqlparser::tokenizer::Span;
 
 use super::{Body, Call, Result, error};
-use crate::error::{SqlErrorCode, unsupported};
 use crate::pg_catalog::{PG_CATALOG, settings};
-use crate::pg_schema::names::KEYWORDS;
-use crate::users::Role;
 
 const UTF8: i64 = 6;
 

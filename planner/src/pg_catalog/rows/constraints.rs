@@ -1,6 +1,7 @@
 //! The rows about constraints and indexes.
 
 use rainstorm_catalog::{Deferral, ForeignKey, ReferentialAction, Uniqueness};
+use rainstorm_parser::pg_schema::types::{TEXT, Type};
 
 use super::server::{BTREE, PG_CATALOG_OID};
 use super::{Request, Row};
@@ -8,7 +9,6 @@ use crate::pg_catalog::objects::{Constraint, ConstraintKind, Index, Object, Obje
 use crate::pg_catalog::privileges::ADMINS_OID;
 use crate::pg_catalog::spelling;
 use crate::pg_catalog::value::Value;
-use crate::pg_schema::types::{TEXT, Type};
 
 const ANY_ENUM: i64 = 3500;
 

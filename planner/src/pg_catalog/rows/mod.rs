@@ -22,14 +22,14 @@ mod server;
 mod standard;
 pub(super) mod types;
 
+use rainstorm_binder::context::QueryContext;
 use rainstorm_catalog::TableDefinition;
+use rainstorm_parser::error::SqlError;
 
 use super::objects::{Class, Object, Objects};
 use super::snapshot::Snapshot;
 use super::value::Value;
 use super::{SequenceFile, dump};
-use crate::context::QueryContext;
-use crate::error::SqlError;
 
 /// The values of a row, by their columns. The others have their defaults.
 pub(super) struct Row(Vec<(&'static str, Value)>);

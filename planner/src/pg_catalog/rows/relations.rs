@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use rainstorm_catalog::{Identity, Namespace, PUBLIC, Relation};
+use rainstorm_parser::error::SqlError;
+use rainstorm_parser::pg_schema::names::hashed_oid;
+use rainstorm_parser::pg_schema::tables::{
+    PG_ATTRDEF, PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE, PG_REWRITE, PG_TYPE,
+};
+use rainstorm_parser::pg_schema::types::Type;
 
 use super::server::{BTREE, HASH, HEAP};
 use super::{Request, Row};
-use crate::error::SqlError;
 use crate::pg_catalog::SequenceFile;
 use crate::pg_catalog::columns::Attribute;
 use crate::pg_catalog::objects::{Class, ConstraintKind, NamedSequence, Object};
 use crate::pg_catalog::privileges::role_oid;
-use crate::pg_schema::names::hashed_oid;
-use crate::pg_schema::tables::{
-    PG_ATTRDEF, PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE, PG_REWRITE, PG_TYPE,
-};
-use crate::pg_schema::types::Type;
 
 pub(super) fn classes(request: &Request<'_>) -> Vec<Row> {
     let objects = request.objects();

@@ -2,13 +2,13 @@
 
 use rainstorm_catalog::{DATABASE, Namespace};
 use rainstorm_core::hash::hash_bytes;
+use rainstorm_parser::error::SqlError;
+use rainstorm_parser::pg_schema::types::DEFAULT_COLLATION;
 
 use super::{Request, Row};
-use crate::error::SqlError;
 use crate::pg_catalog::privileges::{ADMINS_OID, role_oid};
 use crate::pg_catalog::settings::{Effect, KNOWN};
 use crate::pg_catalog::{Activity, ListedStatement};
-use crate::pg_schema::types::DEFAULT_COLLATION;
 
 pub(super) const HEAP: i64 = 2;
 pub(super) const BTREE: i64 = 403;

@@ -1,12 +1,12 @@
 //! The rows of `information_schema`.
 
 use rainstorm_catalog::{DATABASE, Deferral, EVERYONE, Identity, Namespace, PUBLIC, Privilege};
+use rainstorm_parser::pg_schema::types::Type;
 
 use super::{Request, Row};
 use crate::pg_catalog::columns::Attribute;
 use crate::pg_catalog::objects::{Class, Constraint, ConstraintKind, Object};
 use crate::pg_catalog::{PG_CATALOG, spelling};
-use crate::pg_schema::types::Type;
 
 pub(super) fn rows(table: &str, request: &Request<'_>) -> Vec<Row> {
     let rows = match table {

@@ -3,6 +3,8 @@
 use std::sync::{Arc, LazyLock};
 
 use rainstorm_catalog::{FunctionDefinition, Namespace, PUBLIC};
+use rainstorm_parser::pg_schema::names::{hashed_oid, quote};
+use rainstorm_parser::pg_schema::types::{self, Functions, Type};
 
 use super::server::PG_CATALOG_OID;
 use super::{Request, Row};
@@ -10,8 +12,6 @@ use crate::pg_catalog::objects::{Class, oid_of};
 use crate::pg_catalog::privileges::{ADMINS_OID, role_oid};
 use crate::pg_catalog::snapshot::Snapshot;
 use crate::pg_catalog::value::Value;
-use crate::pg_schema::names::{hashed_oid, quote};
-use crate::pg_schema::types::{self, Functions, Type};
 
 const INTERNAL: i64 = 12;
 const SQL: i64 = 14;
@@ -176,7 +176,10 @@ pub(in crate::pg_catalog) static BUILT_IN_FUNCTIONS: LazyLock<Vec<BuiltInFunctio
                 result: Type::parse(rest.split(" = ").next()?)?,
             })
         };
-        (FIRST_OID..).zip(crate::pg_schema::signature_lines()).filter_map(parse).collect()
+        (FIRST_OID..)
+            .zip(rainstorm_parser::pg_schema::signature_lines())
+            .filter_map(parse)
+            .collect()
     });
 
 pub(super) fn functions(request: &Request<'_>) -> Vec<Row> {

@@ -6,24 +6,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_base::ids::unique_id;
+use rainstorm_binder::infer;
+use rainstorm_binder::table_options::check_unmasked;
 use rainstorm_catalog::{GenerationId, Mirror, Relation, SharedSource, TableDefinition};
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use rainstorm_core::connector::{ConnectorContext, named};
 use rainstorm_core::option::OptionSubject;
+use rainstorm_optimizer::steps::{PipelineStep, Step};
+use rainstorm_optimizer::verify::{Method, Verify};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use rainstorm_parser::passwords::Passwords;
+use rainstorm_parser::syntax::{RemoteTable, SourceCommand, TableName, TableOption};
+use rainstorm_parser::types::{identifier_sql, text_sql};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 use super::materialized::has_dependent;
 use crate::define::Dependency;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::passwords::Passwords;
-use crate::steps::{PipelineStep, Step};
-use crate::syntax::{RemoteTable, SourceCommand, TableName, TableOption};
-use crate::table_options::check_unmasked;
-use crate::types::{identifier_sql, text_sql};
-use crate::verify::{Method, Verify};
-use crate::{infer, show};
+use crate::show;
 
 /// A source that a statement names.
 struct Source {
@@ -223,7 +224,7 @@ impl ScriptPlanner<'_> {
                 }
             }
         }
-        let count = crate::error::counted(awaited.len(), "table");
+        let count = rainstorm_parser::error::counted(awaited.len(), "table");
         self.put_source(&source, awaited, is_new);
         Ok(format!(
             "source {} {} {count}",

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, IntervalUnit, Schema};
 use rainstorm_catalog::{Mirror, OnError};
 use rainstorm_core::connector::upstream::{ColumnTypes, Listed, Selection};
-
-use crate::error::{SqlError, SqlErrorCode, suggest};
-use crate::parse::type_from_text;
-use crate::syntax::TableOption;
-use crate::types::{input_function, text_sql, type_sql};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, suggest};
+use rainstorm_parser::parse::type_from_text;
+use rainstorm_parser::syntax::TableOption;
+use rainstorm_parser::types::{input_function, text_sql, type_sql};
 
 const EXCLUDED: &str = "exclude-columns";
 const TYPES: &str = "column-types";

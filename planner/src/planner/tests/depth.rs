@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_optimizer::explain::{graph_text, plan_text};
+use rainstorm_optimizer::steps::{Script, Step};
 
 use crate::Planner;
-use crate::context::Session;
-use crate::explain::{graph_text, plan_text};
-use crate::steps::{Script, Step};
 
 const DEFINITIONS: &str = "
     CREATE TABLE t (s STRING, n INT, b BOOLEAN, ts TIMESTAMP(3))

@@ -3,14 +3,14 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
 use rainstorm_core::wording::has_jargon;
+use rainstorm_optimizer::diagnose::unused_translations;
+use rainstorm_optimizer::steps::Script;
+use rainstorm_parser::error::SqlError;
 
 use crate::Planner;
-use crate::context::Session;
-use crate::diagnose::unused_translations;
-use crate::error::SqlError;
-use crate::steps::Script;
 
 /// Unbounded streams `l` and `r`, a bounded table `p`, and a sink table.
 const TABLES: &str = "

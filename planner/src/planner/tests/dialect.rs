@@ -62,7 +62,7 @@ fn columns_of(session: &mut Session, sql: &str) -> Vec<String> {
         other => panic!("{other:?}"),
     };
     let column = |field: &arrow::datatypes::FieldRef| {
-        format!("{} {}", field.name(), crate::types::type_sql(field.data_type()))
+        format!("{} {}", field.name(), rainstorm_parser::types::type_sql(field.data_type()))
     };
     fields.iter().map(column).collect()
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_core::graph::{JobGraph, Partitioning};
 use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_optimizer::lower::distribution::check;
+use rainstorm_optimizer::steps::{Script, Step};
 
 use crate::Planner;
-use crate::context::Session;
-use crate::lower::distribution::check;
-use crate::steps::{Script, Step};
 
 fn graph(sql: &str) -> JobGraph {
     let clock: ClockRef = Arc::new(SimulatedClock::new(0));

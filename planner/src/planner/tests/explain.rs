@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::util::display::array_value_to_string;
+use rainstorm_binder::context::Session;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_optimizer::explain::{graph_text, written};
+use rainstorm_optimizer::steps::{Script, Step};
+use rainstorm_parser::error::SqlErrors;
 
 use crate::Planner;
-use crate::context::Session;
-use crate::error::SqlErrors;
-use crate::explain::{graph_text, written};
-use crate::steps::{Script, Step};
 
 pub(super) const SOURCE: &str = include_str!("../../../../sql-examples/nexmark/source.sql");
 

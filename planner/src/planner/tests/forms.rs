@@ -1,11 +1,11 @@
 //! The stored forms of typed objects, and their released facades.
 
+use rainstorm_binder::hidden_options::{self, QUERY, RECORD};
+use rainstorm_parser::settings::TimelineUse;
 use serde_json::{Value, json};
 
 use super::timeline::{run, session_with};
 use super::*;
-use crate::hidden_options::{self, QUERY, RECORD};
-use crate::settings::TimelineUse;
 use crate::{to_document, to_script};
 
 const OBJECTS: &str = "

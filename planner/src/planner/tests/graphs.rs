@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use rainstorm_core::OperatorId;
 use rainstorm_core::graph::{OperatorNode, OperatorSpec, Stage};
+use rainstorm_optimizer::steps::Step;
 
 use super::explain::{SOURCE, graphs, plan};
-use crate::steps::Step;
 
 #[test]
 fn ids_do_not_depend_on_parallelism() {

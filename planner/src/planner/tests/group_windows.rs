@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_optimizer::steps::{Script, Step};
+use rainstorm_parser::error::SqlErrors;
 
 use crate::Planner;
-use crate::context::Session;
-use crate::error::SqlErrors;
-use crate::steps::{Script, Step};
 
 const TABLES: &str = "
     CREATE TABLE l (

@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use rainstorm_parser::settings::TimelineUse;
+
 use super::timeline::{marks, run, session_with};
 use super::*;
-use crate::settings::TimelineUse;
 
 const DEFINITIONS: &str = "
     CREATE TABLE t (a INT, b STRING, x DOUBLE, c AS a + 1);

@@ -1,11 +1,11 @@
 //! The first UPDATE or DELETE of a table without a key.
 
 use rainstorm_core::connector::timeline::{Following, Reads};
+use rainstorm_optimizer::steps::{ViewAction, ViewStep};
+use rainstorm_parser::settings::TimelineUse;
 
 use super::timeline::{followings, job_of, marks, run, session_with, sink_of};
 use super::*;
-use crate::settings::TimelineUse;
-use crate::steps::{ViewAction, ViewStep};
 
 const DEFINITIONS: &str = "
     CREATE TABLE t (id INT, v BIGINT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);

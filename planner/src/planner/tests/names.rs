@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::resolve::{resolve_insert, resolve_query};
 use rainstorm_core::time::{ClockRef, SimulatedClock};
 use rainstorm_functions::{Registry, registry};
+use rainstorm_optimizer::steps::Script;
+use rainstorm_parser::error::SqlErrors;
+use rainstorm_parser::parse;
+use rainstorm_parser::syntax::Statement;
 use sqlparser::ast::Query;
 
-use crate::context::{QueryContext, Session};
-use crate::error::SqlErrors;
-use crate::resolve::{resolve_insert, resolve_query};
-use crate::steps::Script;
-use crate::syntax::Statement;
-use crate::{Planner, parse};
+use crate::Planner;
 
 fn clock() -> ClockRef {
     Arc::new(SimulatedClock::new(0))

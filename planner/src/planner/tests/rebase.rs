@@ -1,10 +1,10 @@
 //! Merging the definitions of a transaction with those that others have committed meanwhile.
 
 use rainstorm_catalog::Namespace;
+use rainstorm_parser::settings::TimelineUse;
 
 use super::timeline::{run, session_with};
 use super::*;
-use crate::settings::TimelineUse;
 
 const BASE: &str = "CREATE TABLE a (n INT); CREATE TABLE b (n INT); CREATE SCHEMA s; CREATE ROLE r";
 

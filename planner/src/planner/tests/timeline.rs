@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use rainstorm_core::connector::timeline::{Following, ManagedScan, ManagedSink, Reads};
 use rainstorm_core::graph::{JobGraph, QueryTable, SourceSpec};
+use rainstorm_optimizer::explain::graph_text;
+use rainstorm_parser::settings::TimelineUse;
 
 use super::*;
-use crate::explain::graph_text;
-use crate::settings::TimelineUse;
 
 const MANAGED: &str = "
     CREATE TABLE events (id INT, v BIGINT, ts TIMESTAMP(3), pt AS PROCTIME(),
@@ -29,7 +29,7 @@ pub(super) fn run(session: &mut Session, text: &str) -> Vec<Step> {
     let steps = plan(session, text).unwrap_or_else(|errors| panic!("{text}: {errors}"));
     for step in &steps {
         if let Step::View(step) = step
-            && let crate::steps::ViewAction::Build(build) = step.action
+            && let rainstorm_optimizer::steps::ViewAction::Build(build) = step.action
         {
             let view = session.table(&step.name).unwrap();
             let mut record = view.materialization().unwrap();
@@ -64,7 +64,7 @@ pub(super) fn marks(session: &Session, text: &str) -> Vec<Option<ManagedScan>> {
                 }
                 Ok(false)
             };
-            crate::walk::any_node(&query.plan, visit).unwrap();
+            rainstorm_binder::walk::any_node(&query.plan, visit).unwrap();
             sources
         }
         other => panic!("{text}: {other:?}"),
@@ -78,7 +78,8 @@ pub(super) fn job_of(session: &Session, name: &str) -> JobGraph {
     let record = view.materialization().unwrap();
     let (catalog, insert) = record.ticked_job(view, &session.catalog, &BTreeMap::new());
     let catalog = planner().definitions(&crate::to_script(&catalog)).unwrap();
-    let settings = crate::settings::Settings::of_view(&record.settings, TimelineUse::Reads);
+    let settings =
+        rainstorm_parser::settings::Settings::of_view(&record.settings, TimelineUse::Reads);
     let mut session = Session { catalog, settings: settings.unwrap(), ..Session::default() };
     let Some(Step::Job(job)) = run(&mut session, &insert).pop() else { panic!("no job") };
     job.graph

@@ -3,14 +3,13 @@
 use datafusion::logical_expr::{
     Distinct, Expr, LogicalPlan, SortExpr, Volatility, WindowFrameUnits,
 };
-use rainstorm_catalog::{Catalog, MaterializedView};
-use rainstorm_core::graph::{JobGraph, SourceSpec};
-
-use crate::stream::{
+use rainstorm_binder::stream::{
     EmitPolicy, Recognize, Results, SessionTable, StateTtl, TemporalTable, WindowTable,
     WithoutWatermark, column_of, derive, node_of, reads_watermark,
 };
-use crate::walk::{any_node, has_expression, parts_of};
+use rainstorm_binder::walk::{any_node, has_expression, parts_of};
+use rainstorm_catalog::{Catalog, MaterializedView};
+use rainstorm_core::graph::{JobGraph, SourceSpec};
 
 /// The functions whose results depend on the order of their input, by the end of their names.
 const ORDERED: [&str; 12] = [

@@ -8,28 +8,30 @@ use arrow::datatypes::Schema;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, cast, ident};
+use rainstorm_binder::bind::{RowOrder, bind_query};
+use rainstorm_binder::context::{QueryContext, Session};
+use rainstorm_binder::privileges;
+use rainstorm_binder::resolve::resolve_result;
 use rainstorm_catalog::{
     Catalog, MaterializedView, Relation, TableDefinition, TableKind, relation_sql, undeclared,
 };
 use rainstorm_core::connector::capability::{Verification, document_schema};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkSpec, SinkTarget};
 use rainstorm_core::time::TimestampMs;
+use rainstorm_optimizer::diagnose::from_datafusion;
+use rainstorm_optimizer::query;
+use rainstorm_optimizer::steps::{PipelineStep, Step};
+use rainstorm_optimizer::verify::{Method, RowCheck, Verify};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::parse;
+use rainstorm_parser::settings::Settings;
+use rainstorm_parser::syntax::Statement;
+use rainstorm_parser::types::identifier_sql;
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::inputs::session_of;
 use super::{Planner, ScriptPlanner};
-use crate::bind::{RowOrder, bind_query};
-use crate::context::{QueryContext, Session};
-use crate::diagnose::from_datafusion;
-use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::resolve::resolve_result;
-use crate::settings::Settings;
-use crate::steps::{PipelineStep, Step};
-use crate::syntax::Statement;
-use crate::types::identifier_sql;
-use crate::verify::{Method, RowCheck, Verify};
-use crate::{parse, privileges, query};
 
 /// The options of a sink that a repair must not have: it writes once, and only the difference.
 const NOT_FOR_REPAIRS: [&str; 2] = ["sink.delivery-guarantee", "sink.replace-rows"];
@@ -95,7 +97,7 @@ impl ScriptPlanner<'_> {
             SqlError::at(code, name.span, format!("cannot verify {view}: {cause}"))
         })?;
         // Both sides are computed here, so the database's comparisons do not matter.
-        crate::warnings::take();
+        rainstorm_binder::warnings::take();
         let verify = Verify { name: view.table.name.clone(), repairs, deletes_extra_rows, method };
         self.push(Step::Pipeline(PipelineStep::Verify(Arc::new(verify))));
         Ok(())

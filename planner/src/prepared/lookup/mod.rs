@@ -13,13 +13,13 @@ mod parse;
 
 use std::sync::Arc;
 
+use rainstorm_binder::context::Session;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::{StatementText, Value};
 use crate::compat;
-use crate::context::Session;
 
 /// A query of the form of a lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Reads a lookup from its tokens. Anything unusual is left to the planner.
 
+use rainstorm_parser::prepared::{Value, ValueType};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use super::{KeyValue, Lookup, Shape};
-use crate::prepared::{Value, ValueType};
 
 pub(super) fn lookup(tokens: &[&Token], parameters: &[Value]) -> Option<Lookup> {
     let mut parser = Parser { tokens, parameters, qualifier: None };

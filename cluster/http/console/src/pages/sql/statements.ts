@@ -1,4 +1,4 @@
-// Splits SQL into statements by the rules of the server's planner/src/parse/split.rs.
+// Splits SQL into statements by the rules of the server's planner/parser/src/parse/split.rs.
 
 export interface Statement {
   /** The offset of its first token in the text. */
@@ -51,7 +51,7 @@ function scan(sql: string, nests: boolean): Token[] {
   return tokens;
 }
 
-/** Comments nest only in a text that is invalid otherwise, as in planner/src/parse/flatten.rs. */
+/** Comments nest only in a text that is invalid otherwise, as in planner/parser/src/parse/flatten.rs. */
 function tokenize(sql: string): Token[] {
   const flat = scan(sql, false);
   const isInvalid = ({ token }: Token): boolean =>

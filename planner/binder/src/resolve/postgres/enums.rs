@@ -1,0 +1,164 @@
+//! Translates values of enum types. Later phases take them for strings, so wherever they are ordered, the
+//! translation puts their positions:
+//!
+//! ```text
+//! a < b  =>  postgres_enum(a, ARRAY['sad', 'happy'], 'mood') < postgres_enum(b, ARRAY['sad', 'happy'], 'mood')
+//! ```
+//!
+//! Only that, and a cast, makes a materialized view depend on the type.
+
+use rainstorm_catalog::{Relation, TableDefinition, text_sql};
+use rainstorm_core::postgres::array;
+use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
+use sqlparser::ast::{DataType as SqlType, Expr, ObjectNamePart, Spanned};
+use sqlparser::tokenizer::Span;
+
+use super::calls::values;
+use super::template::{string, taken};
+use crate::context::Session;
+use crate::resolve::Resolver;
+use crate::resolve::kind::Kind;
+use crate::resolve::scope::Scope;
+
+fn labels_sql(session: &Session, name: &str, span: Span) -> Result<String, SqlError> {
+    let labels = session.table(name).and_then(|table| table.enum_labels());
+    let labels = labels.ok_or_else(|| {
+        SqlError::at(SqlErrorCode::UnknownObject, span, format!("there is no type '{name}'"))
+    })?;
+    let labels: Vec<_> = labels.iter().map(|label| text_sql(label)).collect();
+    Ok(if labels.is_empty() {
+        "CAST(ARRAY[] AS ARRAY<STRING>)".to_owned()
+    } else {
+        format!("ARRAY[{}]", labels.join(", "))
+    })
+}
+
+/// Returns the SQL of the position of a value among the labels of a type. It fails for any other string.
+///
+/// # Errors
+/// If the type does not exist.
+pub fn enum_position_sql(session: &Session, name: &str, value: &str) -> Result<String, SqlError> {
+    Ok(format!(
+        "postgres_enum({value}, {}, {})",
+        labels_sql(session, name, Span::empty())?,
+        text_sql(name)
+    ))
+}
+
+impl Resolver<'_> {
+    /// Returns the enum type that a cast names.
+    pub(super) fn enum_type(&self, data_type: &SqlType) -> Option<Kind> {
+        let SqlType::Custom(name, _) = data_type else { return None };
+        let parts =
+            name.0.iter().filter_map(ObjectNamePart::as_ident).map(|part| part.value.clone());
+        let is_built_in = Kind::named(&data_type.to_string()) != Kind::Other;
+        match (!is_built_in)
+            .then(|| self.context.session.named_relation(&parts.collect::<Vec<_>>()))??
+        {
+            Relation::Table(table) if table.enum_labels().is_some() => {
+                Some(Kind::Enum(table.name.as_str().into()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the template of the position of a value, if its kind is an enum.
+    pub(super) fn enum_position(&mut self, kind: &Kind) -> Option<String> {
+        let is_nested = match kind {
+            Kind::Record(kinds) => kinds.iter().any(Kind::is_enum),
+            _ => kind.element().is_some_and(Kind::is_enum),
+        };
+        if is_nested {
+            self.errors.push(unsupported(
+                Span::empty(),
+                "ordering a row or an array that has an enum is not supported",
+            ));
+        }
+        let Kind::Enum(name) = kind else { return None };
+        enum_position_sql(self.context.session, name, "$0")
+            .map_err(|error| self.errors.push(error))
+            .ok()
+    }
+
+    /// Refuses to sort by a row that has a column of an enum.
+    pub(super) fn check_row_key(&mut self, key: &Expr, scope: &Scope<'_>) {
+        let kinds =
+            super::rows::fields_of(key).into_iter().filter_map(|field| scope.column_of(field));
+        self.enum_position(&Kind::Record(kinds.map(|column| column.kind.clone()).collect()));
+    }
+
+    /// Replaces values that are ordered with their positions, if their kind is an enum.
+    pub(super) fn order_by_labels<'e>(
+        &mut self,
+        kind: &Kind,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+    ) {
+        let Some(template) = self.enum_position(kind) else { return };
+        for expr in exprs {
+            *expr = self.filled(&template, &[taken(expr)]);
+        }
+    }
+
+    /// Converts a string to an enum.
+    pub(super) fn check_label(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
+        let Kind::Enum(name) = to else { return };
+        if let Some(label) = string(expr) {
+            self.require_label(name, label, expr.span());
+        } else if from != to {
+            self.convert(expr, from, &Kind::Text);
+            let Some(position) = self.enum_position(to) else { return };
+            *expr = self.filled(&format!("CASE WHEN {position} > 0 THEN $0 END"), &[taken(expr)]);
+        }
+    }
+
+    /// Checks the labels in a constant array that is compared with a value of this kind, if that is an enum.
+    pub(super) fn check_listed_labels(&mut self, list: &Expr, kind: &Kind) {
+        let Kind::Enum(name) = kind else { return };
+        match list {
+            Expr::Array(array) => {
+                for label in array.elem.iter().filter_map(string) {
+                    self.require_label(name, label, list.span());
+                }
+            }
+            Expr::Nested(inner) => self.check_listed_labels(inner, kind),
+            _ => {
+                for label in string(list).and_then(array::parse).into_iter().flatten().flatten() {
+                    self.require_label(name, &label, list.span());
+                }
+            }
+        }
+    }
+
+    fn require_label(&mut self, name: &str, label: &str, span: Span) {
+        // Unlike a lookup by name, this adds no dependency.
+        let definition = self.context.session.layers().find_map(|layer| layer.exact_table(name));
+        let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
+        if labels.is_some_and(|labels| !crate::samples::require_one_of(label, labels)) {
+            let message = format!("invalid input value for enum {name}: '{label:.100}'");
+            self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, span, message));
+        }
+    }
+
+    /// Translates a call that returns all values of an enum, or the least or the greatest of some.
+    pub(super) fn enum_call(
+        &mut self,
+        expr: &mut Expr,
+        name: &str,
+        kinds: &[Kind],
+    ) -> Option<Kind> {
+        let (Expr::Function(function), kind) = (&mut *expr, Kind::common(kinds)) else {
+            return None;
+        };
+        let Kind::Enum(type_name) = &kind else { return None };
+        let is_range = name == "enum_range" && kinds.len() == 1;
+        (is_range || ["min", "max", "least", "greatest"].contains(&name)).then_some(())?;
+        let labels = labels_sql(self.context.session, type_name, Span::empty()).ok()?;
+        if is_range {
+            *expr = self.filled(&labels, &[]);
+            return Some(Kind::Text.array());
+        }
+        self.order_by_labels(&kind, values(function));
+        *expr = self.filled(&format!("array_element({labels}, $0)"), &[taken(expr)]);
+        Some(kind)
+    }
+}

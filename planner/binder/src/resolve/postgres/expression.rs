@@ -1,0 +1,453 @@
+//! Finds the kind of each part of an expression, and translates the special forms of SQL.
+
+use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::postgres::{parse_interval_in, parse_interval_of_field};
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
+use rainstorm_parser::parse::interval::{length_of, of_parts};
+use rainstorm_parser::parse::{call, type_from_text};
+use sqlparser::ast::{
+    AccessExpr, CastKind, CeilFloorKind, DateTimeField, Expr, Ident, Spanned as _, Subscript,
+    UnaryOperator, Value,
+};
+
+use super::casts::{array_of, decimal_literal};
+use super::each_operand;
+use super::floats::Purpose;
+use super::template::{literal, number, string, taken, text};
+use crate::resolve::Resolver;
+use crate::resolve::kind::Kind;
+use crate::resolve::scope::Scope;
+
+/// The largest index of an array.
+const INDEX_MAX: i32 = i32::MAX;
+
+impl Resolver<'_> {
+    /// Translates an expression, and returns its kind.
+    pub(super) fn typed(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        if let Some(kind) = self.implicit_value(expr, scope) {
+            return kind;
+        }
+        match expr {
+            _ if Pin::of_expr(expr).is_some() => Kind::Other,
+
+            Expr::Identifier(_) => self.column(expr, scope),
+            Expr::CompoundIdentifier(names) => qualified_kind(names, scope),
+            Expr::Value(_) => self.value(expr),
+            Expr::Nested(inner) => self.typed(inner, scope),
+            Expr::BinaryOp { .. } => self.binary(expr, scope),
+            Expr::UnaryOp { .. } => self.unary(expr, scope),
+            Expr::Function(_) => self.function(expr, scope),
+            Expr::Cast { .. } | Expr::TypedString(_) => self.explicit_cast(expr, scope),
+            Expr::Interval(_) => self.interval(expr),
+            Expr::Array(_) => self.array(expr, scope),
+            Expr::CompoundFieldAccess { .. } => self.subscripts(expr, scope),
+            Expr::AnyOp { .. } | Expr::AllOp { .. } => self.quantified(expr, scope),
+            Expr::Like { any: true, .. } | Expr::ILike { any: true, .. } => {
+                self.like_any(expr, scope)
+            }
+            Expr::Subquery(query) => self.subquery_kinds(query, scope).pop().unwrap_or_default(),
+            Expr::Case { operand, conditions, else_result, .. } => {
+                let (tests, results): (Vec<_>, Vec<_>) =
+                    conditions.iter_mut().map(|when| super::catalog::parts_of(when, scope)).unzip();
+                self.comparable(operand.as_deref_mut().into_iter().chain(tests), scope);
+                let results = results.into_iter().chain(else_result.as_deref_mut());
+                self.unify(results, Purpose::Value, scope).settled()
+            }
+            Expr::InList { expr, list, .. } => {
+                let purpose = Purpose::of_list(list);
+                self.comparable_for([&mut **expr].into_iter().chain(list), purpose, scope);
+                Kind::Boolean
+            }
+            Expr::InSubquery { expr, subquery, .. } => {
+                self.in_query(expr, subquery, scope);
+                Kind::Boolean
+            }
+            Expr::Between { expr, low, high, .. } => {
+                let low = if let Expr::Prefixed { value, .. } = &mut **low { value } else { low };
+                let kind = self.comparable([&mut **expr, &mut *low, &mut **high], scope);
+                self.order_by_labels(&kind, [&mut **expr, low, high]);
+                Kind::Boolean
+            }
+            Expr::IsDistinctFrom(left, right) | Expr::IsNotDistinctFrom(left, right) => {
+                self.compared([&mut **left, right], scope)
+            }
+            Expr::IsNull(_) | Expr::IsNotNull(_) if self.is_postgres() => {
+                self.null_test(expr, scope)
+            }
+            Expr::Collate { expr: inner, collation }
+                if self.is_postgres()
+                    && ["\"C\"", "\"POSIX\""].contains(&&*collation.to_string()) =>
+            {
+                *expr = taken(inner);
+                self.typed(expr, scope)
+            }
+            _ => self.special_form(expr, scope).unwrap_or_else(|| {
+                self.operands(expr, scope);
+                kind_of_form(expr)
+            }),
+        }
+    }
+
+    /// Translates the operands of an expression, and nothing else.
+    pub(super) fn operands(&mut self, expr: &mut Expr, scope: &Scope<'_>) {
+        each_operand(expr, 1, |operand| drop(self.typed(operand, scope)));
+    }
+
+    /// Translates expressions that need one type, and gives it to the untyped ones.
+    pub(super) fn unify<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+        purpose: Purpose,
+        scope: &Scope<'_>,
+    ) -> Kind {
+        let typed = exprs.into_iter().map(|expr| (self.typed(expr, scope), expr));
+        let typed: Vec<_> = typed.collect();
+        let common = Kind::common(typed.iter().map(|(kind, _)| kind));
+        for (kind, expr) in typed {
+            self.give_type(expr, &kind, &common);
+            self.match_float(expr, &kind, &common, purpose);
+        }
+        common
+    }
+
+    /// Gives a string literal the type of its context. The default dialect converts other values.
+    pub(super) fn give_type(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
+        self.note_parameter(expr, to);
+        let applies = self.is_postgres() || to.is_logical() || to.is_enum();
+        if applies && *from == Kind::Untyped && string(expr).is_some() {
+            self.convert(expr, from, to);
+        }
+    }
+
+    fn compared<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+        scope: &Scope<'_>,
+    ) -> Kind {
+        self.comparable(exprs, scope);
+        Kind::Boolean
+    }
+
+    pub(super) fn refuse(&mut self, expr: &Expr, what: &str) -> Kind {
+        let message = format!("{what} is not supported");
+        self.errors.push(SqlError::at(SqlErrorCode::Unsupported, expr.span(), message));
+        Kind::Other
+    }
+
+    /// Returns the kind of a column. The name of a relation stands for its whole row.
+    fn column(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let Expr::Identifier(name) = expr else { return Kind::Other };
+        if let Some(kind) = scope.kind_of(None, &name.value) {
+            return kind;
+        }
+        let relation = scope.chain().find_map(|scope| scope.relation(&name.value));
+        let Some(relation) = relation.filter(|it| !scope.is_open() && !it.columns.list.is_empty())
+        else {
+            return Kind::Other;
+        };
+        let column = |column: &str| {
+            Expr::CompoundIdentifier(vec![name.clone(), Ident::with_quote('`', column)])
+        };
+        let columns = &relation.columns.list;
+        if let ([only], true) = (&columns[..], relation.is_function) {
+            *expr = column(&only.name);
+            return only.kind.clone();
+        }
+        if !self.is_postgres() && !self.takes_rows {
+            return Kind::Other;
+        }
+        let fields = columns.iter().flat_map(|it| [text(&it.name), column(&it.name)]);
+        *expr = call("named_struct", fields.collect(), name.span);
+        Kind::Record(columns.iter().map(|column| column.kind.clone()).collect())
+    }
+
+    fn value(&mut self, expr: &mut Expr) -> Kind {
+        match literal(expr) {
+            Some(Value::Number(digits, _)) if digits.parse::<i32>().is_ok() => Kind::Int,
+            Some(Value::Number(digits, _)) if digits.parse::<i64>().is_ok() => Kind::BigInt,
+            Some(Value::Number(digits, _)) if digits.contains(['e', 'E']) => {
+                let Some(exact) = decimal_literal(digits).filter(|_| self.is_postgres()) else {
+                    return Kind::Double;
+                };
+                *expr = exact;
+                Kind::Decimal
+            }
+            Some(Value::Number(..)) => Kind::Decimal,
+            Some(Value::Boolean(_)) => Kind::Boolean,
+            Some(Value::HexStringLiteral(_)) => Kind::Bytes,
+            _ => Kind::Untyped,
+        }
+    }
+
+    fn unary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let Expr::UnaryOp { op, expr: operand } = expr else { return Kind::Other };
+        let op = *op;
+        // A minus binds more tightly than a power.
+        if let (UnaryOperator::Minus, Expr::BinaryOp { left, .. }) = (op, &mut **operand)
+            && self.is_postgres()
+        {
+            **left = Expr::UnaryOp { op, expr: Box::new(taken(left)) };
+            *expr = taken(operand);
+            return self.typed(expr, scope);
+        }
+        let is_least = matches!(literal(operand), Some(Value::Number(digits, _)) if format!("-{digits}") == i32::MIN.to_string());
+        let kind = self.typed(operand, scope);
+        match op {
+            UnaryOperator::Minus if let Some(negated) = self.negated_interval(operand) => {
+                *expr = negated;
+                kind
+            }
+            UnaryOperator::Not => Kind::Boolean,
+            UnaryOperator::Minus if is_least => Kind::Int,
+            UnaryOperator::BitwiseNot
+                if kind == Kind::SmallInt
+                    && self.is_postgres()
+                    && self.version() >= SemanticsVersion::V4 =>
+            {
+                *expr = self.filled("CAST(-1 - $0 AS SMALLINT)", &[taken(operand)]);
+                kind
+            }
+            UnaryOperator::BitwiseNot if kind.is_integer() && self.is_postgres() => {
+                *expr = self.filled("-1 - $0", &[taken(operand)]);
+                Kind::common([&kind, &Kind::Int])
+            }
+            _ if kind == Kind::Untyped => Kind::Other,
+            _ => kind,
+        }
+    }
+
+    /// Negates an interval literal that is more than one unsigned number. DataFusion would put a minus
+    /// before its text, which negates only the first field.
+    pub(super) fn negated_interval(&self, operand: &Expr) -> Option<Expr> {
+        let Expr::Interval(interval) = operand else { return None };
+        let is_number = string(&interval.value)?.bytes().all(|byte| byte.is_ascii_digit());
+        if is_number || self.version() < SemanticsVersion::V4 {
+            return None;
+        }
+        Some(of_parts(length_of(interval)?.checked_neg()?, interval.value.span()))
+    }
+
+    fn explicit_cast(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let (mut value, data_type, is_try) = match expr {
+            Expr::Cast { expr, data_type, kind, .. } => {
+                (taken(expr), &*data_type, *kind == CastKind::TryCast)
+            }
+            Expr::TypedString(literal) => {
+                (Expr::Value(literal.value.clone()), &literal.data_type, false)
+            }
+            _ => return Kind::Other,
+        };
+        let (sql, enum_type) = (self.spelling(data_type), self.enum_type(data_type));
+        let (from, to) = (self.typed(&mut value, scope), Kind::named(&sql));
+        if let Some(Kind::Enum(name)) = &enum_type {
+            self.errors.extend(crate::privileges::check_type(name).err());
+        }
+        if let Some(to) = enum_type.filter(|_| !is_try) {
+            self.check_label(&mut value, &from, &to);
+            *expr = value;
+            return to;
+        }
+        let applies = self.is_postgres()
+            || from.is_logical()
+            || is_new_type(&sql)
+                && (to.is_logical()
+                    || to.leaf().is_oid()
+                    || string(&value).is_some_and(|text| text.starts_with('{')));
+        if applies && !is_try && *to.leaf() != Kind::Other {
+            let kind = self.cast(&mut value, &from, &sql);
+            *expr = value;
+            return kind;
+        }
+        if is_try && to.is_logical() {
+            self.refuse(&value, &format!("TRY_CAST to {to}"));
+        }
+        if let Expr::Cast { expr, .. } = expr {
+            **expr = value;
+        }
+        if self.is_postgres() {
+            to
+        } else {
+            type_from_text(&sql).map_or(Kind::Other, |it| Kind::of_arrow(&it))
+        }
+    }
+
+    fn interval(&mut self, expr: &mut Expr) -> Kind {
+        let has_fields = self.is_postgres() && self.version() >= SemanticsVersion::V4;
+        if let Expr::Interval(interval) = expr
+            && let Some(text) = string(&interval.value)
+            && let Some(parts) = match &interval.leading_field {
+                None => parse_interval_in(text, self.version()),
+                Some(field) if has_fields => parse_interval_of_field(text, &field.to_string()),
+                Some(_) => None,
+            }
+            && length_of(interval).is_none_or(|length| self.is_postgres() && length != parts)
+        {
+            *expr = of_parts(parts, interval.value.span());
+        }
+        Kind::Interval
+    }
+
+    fn array(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let Expr::Array(array) = expr else { return Kind::Other };
+        let element = self.unify(&mut array.elem, Purpose::Value, scope).settled();
+        if self.is_postgres() && element.element().is_some() {
+            return self.refuse(expr, "an array of several dimensions");
+        }
+        element.array()
+    }
+
+    fn subscripts(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let Expr::CompoundFieldAccess { root, access_chain } = expr else { return Kind::Other };
+        crate::resolve::names::column_of_relation(root, access_chain, scope);
+        let mut kind = self.typed(root, scope);
+        let mut done = 0;
+        for access in access_chain.iter_mut() {
+            let AccessExpr::Subscript(subscript) = access else { break };
+            let (name, indexes) = match subscript.clone() {
+                Subscript::Index { index } => ("[]", vec![index]),
+                Subscript::Slice { lower_bound, upper_bound, stride: None } => {
+                    let first = lower_bound.unwrap_or_else(|| number(1));
+                    ("[:]", vec![first, upper_bound.unwrap_or_else(|| number(INDEX_MAX))])
+                }
+                Subscript::Slice { .. } => break,
+            };
+            if !(matches!(kind, Kind::Jsonb | Kind::Name)
+                || kind.element().is_some() && (self.is_postgres() || kind.is_logical()))
+            {
+                break;
+            }
+            let (mut arguments, mut kinds) = (vec![taken(root)], vec![kind]);
+            for mut index in indexes {
+                kinds.push(self.typed(&mut index, scope));
+                arguments.push(index);
+            }
+            (**root, kind) = self.required(name, arguments, &kinds);
+            done += 1;
+        }
+        access_chain.drain(..done);
+        if access_chain.is_empty() {
+            *expr = taken(root);
+            return kind;
+        }
+        for access in access_chain.iter_mut() {
+            if let AccessExpr::Subscript(subscript) = access {
+                each_operand(subscript, 0, |index| drop(self.typed(index, scope)));
+            }
+        }
+        Kind::Other
+    }
+
+    /// Translates the syntax that stands for a call, such as EXTRACT.
+    fn special_form(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<Kind> {
+        let no_unit = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        if !self.is_postgres() {
+            return None;
+        }
+        let (name, arguments) = match expr {
+            Expr::Extract { field, expr, .. } => (
+                "extract",
+                vec![text(&field.to_string().replace('\'', "").to_lowercase()), taken(expr)],
+            ),
+            Expr::AtTimeZone { timestamp, time_zone } => {
+                ("timezone", vec![taken(time_zone), taken(timestamp)])
+            }
+            Expr::Ceil { expr, field } if *field == no_unit => ("ceil", vec![taken(expr)]),
+            Expr::Floor { expr, field } if *field == no_unit => ("floor", vec![taken(expr)]),
+            Expr::Substring { expr, substring_from, substring_for, .. }
+                if substring_from.is_some() || substring_for.is_some() =>
+            {
+                let start = substring_from.take().map_or_else(|| number(1), |start| *start);
+                (
+                    "substring",
+                    [taken(expr), start]
+                        .into_iter()
+                        .chain(substring_for.take().map(|it| *it))
+                        .collect(),
+                )
+            }
+            _ => return None,
+        };
+        let field =
+            arguments.first().and_then(string).filter(|_| name == "extract").map(str::to_owned);
+        let mut arguments: Vec<Expr> = arguments;
+        let kinds: Vec<_> =
+            arguments.iter_mut().map(|argument| self.typed(argument, scope)).collect();
+        let (value, kind) = self.required(name, arguments, &kinds);
+        *expr = value;
+        let Some(field) = field else { return Some(kind) };
+        let places = match field.trim_end_matches('s') {
+            "epoch" if kinds[1] == Kind::Date => 0,
+            "epoch" | "second" => 6,
+            "millisecond" => 3,
+            _ => 0,
+        };
+        *expr =
+            self.filled(&format!("CAST($0 AS DECIMAL({}, {places}))", 14 + places), &[taken(expr)]);
+        Some(Kind::Decimal)
+    }
+
+    /// Translates `x LIKE ANY (ARRAY[…])` to a disjunction.
+    fn like_any(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+        let (Expr::Like { any, pattern, .. } | Expr::ILike { any, pattern, .. }) = expr else {
+            return Kind::Other;
+        };
+        let mut patterns = &mut **pattern;
+        while let Expr::Nested(inner) = patterns {
+            patterns = inner;
+        }
+        let kind = self.typed(patterns, scope);
+        self.convert(patterns, &kind, &Kind::Text.array());
+        let Expr::Array(patterns) = taken(patterns) else {
+            return self.refuse(expr, "LIKE ANY without a list of patterns");
+        };
+        *any = false;
+        self.operands(expr, scope);
+        let tests = patterns.elem.into_iter().map(|wanted| {
+            let mut test = expr.clone();
+            if let Expr::Like { pattern, .. } | Expr::ILike { pattern, .. } = &mut test {
+                **pattern = wanted;
+            }
+            test
+        });
+        let tests = array_of(tests.collect(), &Kind::Boolean.array());
+        *expr = self.filled("true = ANY($0)", &[tests]);
+        Kind::Boolean
+    }
+}
+
+/// Returns the kind of `relation.column`, or of a field of a column.
+pub(super) fn qualified_kind(names: &[Ident], scope: &Scope<'_>) -> Kind {
+    let column = match names {
+        [relation, column] => scope.kind_of(Some(&relation.value), &column.value),
+        _ => None,
+    };
+    column.unwrap_or_else(|| scope.path_kind(names))
+}
+
+/// Returns whether a cast to a type was refused, or needs a literal of PostgreSQL.
+pub(super) fn is_new_type(sql: &str) -> bool {
+    let kind = Kind::named(sql);
+    kind.is_logical() || kind.is_oid() || kind.element().is_some()
+}
+
+/// Returns the kind of an expression that has the same meaning in all dialects.
+fn kind_of_form(expr: &Expr) -> Kind {
+    match expr {
+        Expr::IsFalse(_)
+        | Expr::IsNotFalse(_)
+        | Expr::IsTrue(_)
+        | Expr::IsNotTrue(_)
+        | Expr::IsNull(_)
+        | Expr::IsNotNull(_)
+        | Expr::IsUnknown(_)
+        | Expr::IsNotUnknown(_)
+        | Expr::Like { .. }
+        | Expr::ILike { .. }
+        | Expr::SimilarTo { .. }
+        | Expr::Exists { .. } => Kind::Boolean,
+        Expr::Trim { .. } | Expr::Overlay { .. } | Expr::Substring { .. } => Kind::Text,
+        Expr::Position { .. } => Kind::Int,
+        _ => Kind::Other,
+    }
+}
